@@ -57,6 +57,7 @@ export async function played(simulator, source, scene) {
 
 /**
  * Returns the states of the nodes and stores at the telling moment, and the replies that clients have received until then.
+ * A run with a store is kept whole, because the list of its requests needs room for all their calls.
  * @param {Simulator} simulator
  * @param {string} source
  * @param {import("./site/types.d.ts").Scene} scene
@@ -64,13 +65,20 @@ export async function played(simulator, source, scene) {
 async function poster(simulator, source, scene) {
   const { setup, trace, prepared: { nodes, stores, states, readings, rows } } = await played(simulator, source, scene);
   const time = setup.moment ?? setup.until;
+  if (stores.length > 0) {
+    const rounded = (/** @type {string} */ _key, /** @type {unknown} */ value) => (typeof value === "number" ? Number(value.toFixed(2)) : value);
+    const messages = trace.messages.filter((/** @type {any} */ { kind }) => kind === "service");
+    return JSON.parse(JSON.stringify({ rows, states: trace.states, replies: trace.replies, messages }, rounded));
+  }
+
   const reads = nodes.flatMap((/** @type {string} */ node, /** @type {number} */ at) => {
     const reading = latest(readings[node], time);
     return reading ? [{ ...reading, request: setup.actions.length + at }] : [];
   });
   return {
     rows,
-    states: [...nodes, ...stores].map((name) => latest(states[name], time)).filter(Boolean),
+    messages: [],
+    states: nodes.map((/** @type {string} */ name) => latest(states[name], time)).filter(Boolean),
     replies: [...trace.replies.filter((/** @type {any} */ { request, at }) => request < setup.actions.length && at <= time), ...reads],
   };
 }

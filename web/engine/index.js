@@ -41,8 +41,8 @@ class Engine {
   }
 
   /** Plays the moves of a reader who is the network; see `manual/by-hand.js`. */
-  byHand(program, nodeCount, moves) {
-    return this.#pool.run("byHand", program, nodeCount, moves);
+  byHand(program, scene, moves) {
+    return this.#pool.run("byHand", program, scene, moves);
   }
 
   /** Returns the memory of the nodes during a failing run, or null; see `manual/reenact.js`. */

@@ -1,6 +1,7 @@
 // Connects learners' nodes with the simulator. WebAssembly calls the methods of `Nodes`; see `crates/quipu-web`.
 
 import * as module from "../module/quipu_web.js";
+import { attributing } from "./attribution.js";
 import { freeMemory, limited } from "./guard.js";
 import { problemOf } from "./runtime.js";
 
@@ -50,6 +51,8 @@ export class Nodes {
   states = [];
   /** Each message between nodes, and each request other than a read, with the memory before and after it, if that is watched. */
   steps = [];
+  /** The node and the origin of each call to a store, if the memory is watched. */
+  asks = [];
   /** The seed with which each node has started last. */
   seeds = [];
   #program;
@@ -70,7 +73,7 @@ export class Nodes {
    */
   constructor(program, { watches = false, forgets = false } = {}) {
     this.#forgets = forgets;
-    this.#program = program;
+    this.#program = watches ? attributing(program) : program;
     this.#watches = watches;
   }
 
@@ -163,13 +166,14 @@ export class Nodes {
           }
         }
       },
-      ask: (service, body) => {
+      ask: (service, body, origin) => {
         if (isAboutNumbers(service, body)) {
           const { key, from, to, value, create_if_not_exists } = body;
           module.askNumber(SERVICES.indexOf(service), key, from, to ?? value, create_if_not_exists ?? false);
         } else {
           module.ask(service, JSON.stringify(body));
         }
+        if (this.#watches) this.asks.push({ node: me, origin });
         return ++questions;
       },
       timer: (ms) => {

@@ -1,6 +1,7 @@
 // The calls that a worker runs: tests of one node in Quipu's simulator.
 
 import * as module from "../module/quipu_web.js";
+import { attribute } from "./attribution.js";
 import { byHand } from "./manual/by-hand.js";
 import { reenact } from "./manual/reenact.js";
 import { Nodes } from "./nodes.js";
@@ -89,12 +90,13 @@ export const calls = {
     const call = (builtIn) => module.cluster(builtIn, JSON.stringify(setup));
     const { result, nodes, problem } = await run(program, call, { watches: true });
     const trace = result ?? { messages: [], states: [], replies: [] };
+    attribute(trace.messages, nodes?.asks ?? []);
     // The sort is stable: states of the same moment stay in their order.
     const states = [...(nodes?.states ?? []), ...trace.states].sort((one, other) => one.at - other.at);
     return { ...trace, states, steps: nodes?.steps ?? [], uncaught: nodes?.uncaught ?? [], problem };
   },
 
-  byHand: async (program, nodeCount, moves) => byHand(await compile(program), nodeCount, moves),
+  byHand: async (program, scene, moves) => byHand(await compile(program), scene, moves),
 
   async reenact(program, failure) {
     try {

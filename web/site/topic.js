@@ -45,7 +45,7 @@ export function topicFigure(staged, workload, name, own) {
   press(first);
 
   const choices = h("div", { class: "choices", role: "group", "aria-label": "Program in the cluster" }, buttons);
-  const { element, player } = liveCluster([actor(staged, first, choices)], setup, workload, name);
+  const { element, player } = liveCluster([actor(staged, first, choices)], setup, staged.buttons ?? workload, name);
   const explorer = EXPLORERS[name]?.create(staged);
 
   /**

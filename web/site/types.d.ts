@@ -27,11 +27,32 @@ export interface Scene {
   /** The time that tells the story, shown where motion is unwanted. Without it, the end. */
   moment?: number;
   program?: "start" | "solution";
+  /** An adversary also puts changes into the past. */
+  seqKv?: "maelstrom" | "adversary";
+  game?: Game;
 }
+
+/** The game of a reader who is the network. */
+export interface Game {
+  /** The goal, in one line. */
+  goal: string;
+  /** The name of a rule in `cluster/rules.js`. */
+  rule: string;
+  /** True if the reader can restart nodes. */
+  restarts?: boolean;
+  /** The milliseconds in which the nodes must agree, if no message is lost. */
+  deadline?: number;
+  /** The value of a register before its first write. */
+  initial?: string;
+}
+
+export type HandScene = Pick<Scene, "nodeCount" | "seqKv" | "game">;
 
 export interface Poster {
   states: any[];
   replies: any[];
+  /** The messages to and from stores. */
+  messages: any[];
   /** The number of rows for which the table of a merge needs room. */
   rows: number;
 }
@@ -53,6 +74,32 @@ export interface Step {
 export interface Memory {
   states: { node: string; at: number; state: Body | null }[];
   steps: Step[];
+  /** The calls to stores, each with the time at which its client's request arrived. */
+  calls?: { node: string; question?: number; sent: number; requested?: number }[];
+}
+
+/** A call of a node to a store. */
+export interface StoreCall {
+  id: string;
+  /** The index among the actions of the client's request that it serves. */
+  request?: number;
+  node: string;
+  store: string;
+  key: string;
+  body: Body;
+  answer?: Body;
+  sent: number;
+  /** The time at which it reached the store. */
+  served?: number;
+  /** The time at which its answer arrived, or at which it or its answer was lost. */
+  ended?: number;
+  isLost: boolean;
+  /** The newest value of its key before and after it. */
+  before?: any;
+  after?: any;
+  /** The last earlier call on its key for the same request, and the last one that the store has accepted as a write. */
+  basis?: StoreCall;
+  lastWrite?: StoreCall;
 }
 
 /** An event of a figure. */
@@ -64,6 +111,10 @@ export interface Happening {
   step?: Step;
   /** The sender and the receiver of a message without a step, such as a request to a store. */
   call?: { from: string; node: string };
+  /** The call to a store that it belongs to. */
+  callId?: string;
+  /** The index among the actions of the client's request that it belongs to. */
+  request?: number;
   isQuiet?: boolean;
   /** True for the step at which a failing run goes wrong. */
   isGuilty?: boolean;
@@ -75,14 +126,22 @@ export interface Packet {
   to: string;
   body: Body;
   question?: number;
+  /** The client's request for which a node calls a store: its number, and the time of its arrival. */
+  origin?: { number: number; at: number };
+}
+
+/** A message of a game by hand. A call to a store and its answer share their `callId`, and the index of their `request`. */
+export interface Sent extends Packet {
+  sent: number;
+  kind: "peer" | "service";
+  callId?: string;
+  request?: number;
 }
 
 /** A message that waits for the reader. Moves name it by `id`, and the figure shows its `number`. */
-export interface Waiting extends Packet {
+export interface Waiting extends Sent {
   id: string;
   number: number;
-  sent: number;
-  kind: "peer" | "service";
   canBeStale?: boolean;
 }
 
@@ -90,6 +149,7 @@ export interface Waiting extends Packet {
 export type Move =
   | { kind: "request"; node: string; request: Body }
   | { kind: "timer"; node: string }
+  | { kind: "restart"; node: string }
   | { kind: "deliver" | "repeat" | "drop" | "stale"; id: string }
   | { kind: "settle" };
 
@@ -98,9 +158,9 @@ export interface HandTrace extends Memory {
   actions: { at: number; node: string; request: Body }[];
   replies: { request: number; at: number; body: Body }[];
   readings: { node: string; at: number; body: Body }[];
-  messages: (Waiting & { arrived: number | null })[];
+  messages: (Sent & { arrived: number | null; end: number })[];
   /** One entry for each move. It `isSkipped` if the program has no such message or timer. */
-  log: { at: number; move: Move; message?: Waiting; isSkipped?: boolean; finals?: (Body | null)[] }[];
+  log: { at: number; move: Move; message?: Waiting; isSkipped?: boolean; deadline?: number; finals?: (Body | null)[] }[];
   waiting: Waiting[];
   /** The nodes that have a timer. */
   timers: string[];
@@ -131,13 +191,14 @@ export interface Staged {
   cluster: Scene;
   start: Record<string, string>;
   solution: Record<string, string>;
+  /** The name of its set of buttons in `cluster/actions.js`. A task without one has that of its workload. */
+  buttons?: string;
   /** The states and answers at the telling moment of the scene. */
   posters?: Partial<Record<"start" | "solution", Poster>>;
 }
 
 /** The figure of a topic without a task. */
 export interface Figure extends Staged {
-  /** The name of its set of buttons in `cluster/actions.js`. */
   buttons: string;
 }
 
@@ -339,7 +400,7 @@ export interface Engine {
   search(program: Program, task: Task): Promise<Searched>;
   check(program: Program, task: Task, plan?: { firstSeed?: number; onStage?: (stage: Stage) => void }): Promise<Grade>;
   cluster(program: Program, setup: Record<string, any>): Promise<any>;
-  byHand(program: Program, nodeCount: number, moves: Move[]): Promise<HandTrace>;
+  byHand(program: Program, scene: HandScene, moves: Move[]): Promise<HandTrace>;
   reenact(program: Program, failure: Story): Promise<Memory | null>;
   lesson(name: string, seeds: number): Promise<{ html: string; confirmed: boolean }>;
   examine(program: Program, task: Task): Promise<Assessment>;

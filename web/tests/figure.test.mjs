@@ -19,10 +19,10 @@ after(() => course?.stop());
 
 const idle = () => page.waitForFunction(() => document.querySelector(".cluster") && !document.querySelector('.cluster:not([aria-busy="false"])'));
 
-async function visit(/** @type {string} */ task) {
+async function visit(/** @type {string} */ topic) {
   await page.goto("about:blank");
   await page.setViewportSize({ width: 1280, height: 720 });
-  await page.goto(`${course.address}#/task/${task}`);
+  await page.goto(`${course.address}#/${topic}`);
   await idle();
 }
 
@@ -48,6 +48,13 @@ test("the key step of the OR-Set shows the declined tag", async () => {
   if (process.env.QUIPU_PICTURES) await page.screenshot({ path: `${process.env.QUIPU_PICTURES}/course.png`, clip: { x: 28, y: 0, width: 1224, height: 648 } });
 });
 
+test("the first figure stands at the lost update", async () => {
+  await visit("lost-update");
+  const cards = await page.locator(".topic .cards-of-node li:visible").allInnerTexts();
+  assert.deepEqual(cards.map((card) => card.replace(/\s+/g, " ")), ["A", "B"].map((letter) => `${letter} add 1 … read sum: nothing writing sum: 1 …`));
+  assert.deepEqual(await rows(), ["sum nothing 1 (removed) 1 overwritten B never saw A's write"]);
+});
+
 /** The moves that break a starter, with its verdict and the solution's value. */
 const ATTACKS = [
   {
@@ -62,6 +69,19 @@ const ATTACKS = [
     task: "mv-register", broken: "n0 shows gold, but should show gold, green", value: "gold, green",
     moves: ["Write at n0", "Write at n1", "Timer at n1", "Deliver: message 1"],
   },
+  {
+    task: "stock", broken: "The nodes have sold 2 items from a stock of 1", value: "0",
+    moves: ["+1 at n0", "Timer at n0", "Deliver: message 1", "−1 at n0", "−1 at n1"],
+  },
+  {
+    task: "amnesia", broken: "n0 shows 1, but should show 2", value: "2",
+    moves: ["+1 at n0", "Timer at n0", "Deliver: message 1", "Restart at n0", "+1 at n0"],
+  },
+  {
+    task: "fences", broken: "n1 has answered 0, but the sum was 1", value: "1",
+    moves: ["+1 at n0", "Deliver:", "Deliver:", "Deliver:", "Deliver:", "Read at n1", "Stale:", "Deliver:", "Stale:", "Deliver:"],
+  },
+  { task: "fixed-point", broken: "n0 shows 28, but should show 29", value: "29", moves: ["+29 at n0"] },
 ];
 
 for (const { task, moves, broken, value } of ATTACKS) {
@@ -69,7 +89,9 @@ for (const { task, moves, broken, value } of ATTACKS) {
     await visit(task);
     await press("Be the network", ...moves, "Deliver all and check");
     assert.equal(await outcome(), `You broke it. ${broken}.`);
-    await press("Solution");
+    assert.match(await page.locator(".goal").innerText(), /^Your goal: \w/);
+    await page.getByRole("button", { name: /^(Solution|Fixed)$/ }).press("Enter");
+    await idle();
     assert.equal(await outcome(), `Not broken. Every node shows ${value}.`);
   });
 }

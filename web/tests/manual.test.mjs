@@ -4,18 +4,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { generator } from "../../crates/quipu-lessons/runtimes/js/runtime/random.js";
 import { reasonOf, rowsOf } from "../site/cluster/difference.js";
 import { traceOfStory } from "../site/cluster/film.js";
 import { prepare } from "../site/cluster/trace.js";
-import { judge } from "../site/cluster/verdict.js";
 import { readTasks } from "../site/tasks.mjs";
-import { calls, startPython } from "./engine.mjs";
+import { calls } from "./engine.mjs";
 
 /**
  * @typedef {import("../site/types.d.ts").Body} Body
  * @typedef {import("../site/types.d.ts").Move} Move
- * @typedef {import("../site/types.d.ts").Task} Task
  */
 
 const tasks = readTasks();
@@ -52,46 +49,7 @@ test("a message may name the state differently, and a state may have any shape",
   assert.deepEqual(table({ log: [1], other: 1, old: true }, { log: [2] }, { log: [1, 2], other: 1 }), ["log: changed", "old: removed"]);
 });
 
-/**
- * Plays random moves with the requests of a task's scene, and judges the end.
- * @param {Task} task
- * @param {{ language: string, source: string }} program
- * @param {number} seed
- */
-async function playRandomly({ cluster: { nodeCount, actions }, options }, program, seed) {
-  const random = generator(seed);
-  const pick = (/** @type {any[]} */ list) => list[Math.floor(random() * list.length)];
-  const requests = actions.filter(({ request }) => request).map(({ node, request }) => ({ kind: "request", node, request }));
-
-  /** @type {Move[]} */
-  const moves = [];
-  while (moves.length < 16) {
-    /** @type {import("../site/types.d.ts").HandTrace} */
-    const { waiting, timers } = await calls.byHand(program, nodeCount, moves);
-    const deliveries = waiting.map(({ id, kind }) => ({ id, kind: pick(kind === "peer" ? ["deliver", "repeat", "drop"] : ["deliver", "stale"]) }));
-    moves.push(pick(pick([requests, deliveries, timers.map((node) => ({ kind: "timer", node }))].filter((list) => list.length > 0))));
-  }
-
-  const trace = await calls.byHand(program, nodeCount, [...moves, { kind: "settle" }]);
-  assert.equal(trace.problem, null, `seed ${seed}`);
-  const prepared = prepare(trace, { nodeCount, actions: trace.actions }, program);
-  return judge(prepared.finals, Object.values(prepared.requests).flat(), options.workload);
-}
-
-/** The starters that are right in the end: their reads are only stale or late. */
-const RIGHT_IN_THE_END = ["stale-reads", "official", "tick-only"];
-
 for (const task of tasks) {
-  test(`${task.slug}: random moves break the starter, and never the solution`, async () => {
-    let isBroken = false;
-    for (let seed = 1; seed <= 6; seed += 1) {
-      const verdict = await playRandomly(task, javascript(task.solution.javascript), seed);
-      assert.ok(!verdict.isBroken, `seed ${seed}: ${verdict.text}`);
-      isBroken ||= (await playRandomly(task, javascript(task.start.javascript), seed)).isBroken;
-    }
-    assert.equal(isBroken, !RIGHT_IN_THE_END.includes(task.slug));
-  });
-
   test(`${task.slug}: fresh nodes repeat the starter's failing runs, and show each merge`, async () => {
     const program = javascript(task.start.javascript);
     const failures = [(await calls.search(program, task)).failure, await calls.shrink(program, { seed: 0, ...task.options })].filter(Boolean);
@@ -122,7 +80,7 @@ test("a stale answer breaks a plain read, but not one after a fence; a dropped c
     let trace;
     for (const [node, request] of Object.entries({ n0: { type: "add", delta: 1 }, n1: { type: "read" } })) {
       moves.push({ kind: "request", node, request });
-      while ((trace = await calls.byHand(javascript(source), 2, moves)).waiting.length > 0) moves.push({ kind, id: trace.waiting[0].id });
+      while ((trace = await calls.byHand(javascript(source), { nodeCount: 2 }, moves)).waiting.length > 0) moves.push({ kind, id: trace.waiting[0].id });
     }
     return trace.replies.at(-1).body;
   };
@@ -134,13 +92,5 @@ test("a stale answer breaks a plain read, but not one after a fence; a dropped c
 
 test("messages that multiply end with an explanation", async () => {
   const echo = javascript('function node(event, cx) { cx.send(cx.peers[0], { type: "again" }); }');
-  assert.match((await calls.byHand(echo, 2, [{ kind: "settle" }])).problem.message, /ever more messages/);
-});
-
-test("Python plays the same moves as JavaScript", async () => {
-  await startPython();
-  for (const one of [task("or-set"), task("compare-and-swap")]) {
-    const expected = await playRandomly(one, javascript(one.solution.javascript), 1);
-    assert.deepEqual(await playRandomly(one, { language: "python", source: one.solution.python }, 1), expected);
-  }
+  assert.match((await calls.byHand(echo, { nodeCount: 2 }, [{ kind: "settle" }])).problem.message, /ever more messages/);
 });

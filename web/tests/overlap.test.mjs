@@ -47,9 +47,11 @@ function coverings() {
 for (const { slug, title } of readTasks()) {
   test(`${slug}: nothing covers a figure after a failed check`, async () => {
     await open(page, `task/${slug}`, title);
-    assert.match(await run(page, "Check"), /^Wrong|too slow/);
+    const verdict = await run(page, "Check");
+    assert.match(verdict, /^Wrong|too slow/);
     await page.waitForFunction(() => !document.querySelector('.cluster:not([aria-busy="false"])'));
-    assert.equal(await page.locator(".evidence .cluster, .evidence .picture").count(), 2);
+    // A node that is only too slow has no wrong run to show.
+    assert.equal(await page.locator(".evidence .cluster, .evidence .picture").count(), verdict.startsWith("Wrong") ? 2 : 0);
 
     for (const screen of SCREENS) {
       await page.setViewportSize(screen);

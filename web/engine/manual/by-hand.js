@@ -13,6 +13,7 @@ import { Store } from "./store.js";
  * @typedef {import("../../site/types.d.ts").Packet} Packet
  * @typedef {import("../../site/types.d.ts").Waiting} Waiting
  * @typedef {import("../../site/types.d.ts").HandTrace} HandTrace
+ * @typedef {import("../../site/types.d.ts").HandScene} HandScene
  */
 
 /** A reliable network runs for this many milliseconds before the final reads, or until this many timers have fired. */
@@ -23,13 +24,13 @@ const READ = { type: "read" };
 /**
  * Plays the moves. The time of each entry in the result is the number of its move, from 1.
  * @param {import("./cluster.js").Compiled} program
- * @param {number} nodeCount
+ * @param {HandScene} scene
  * @param {Move[]} moves
  * @returns {HandTrace}
  */
-export function byHand(program, nodeCount, moves) {
-  const watched = new Game(program, nodeCount, true).play(moves);
-  return (watched.isDisturbed ? new Game(program, nodeCount, false).play(moves) : watched).trace;
+export function byHand(program, scene, moves) {
+  const watched = new Game(program, scene, true).play(moves);
+  return (watched.isDisturbed ? new Game(program, scene, false).play(moves) : watched).trace;
 }
 
 class Game {
@@ -38,6 +39,7 @@ class Game {
   /** True if a hidden read has sent a message or set a timer. */
   isDisturbed = false;
   #cluster;
+  #scene;
   #watches;
   #at = 0;
   /** @type {Map<string, Store>} */
@@ -52,14 +54,20 @@ class Game {
    * @type {Map<number, number>}
    */
   #open = new Map();
+  /**
+   * The index among the actions of every request, by its number.
+   * @type {Map<number, number>}
+   */
+  #indices = new Map();
 
   /**
    * @param {import("./cluster.js").Compiled} program
-   * @param {number} nodeCount
+   * @param {HandScene} scene
    * @param {boolean} watches whether to read each node after each move, to show its value
    */
-  constructor(program, nodeCount, watches) {
-    this.#cluster = new ManualCluster(program, Array.from({ length: nodeCount }, (_, index) => index + 1));
+  constructor(program, scene, watches) {
+    this.#cluster = new ManualCluster(program, Array.from({ length: scene.nodeCount }, (_, index) => index + 1));
+    this.#scene = scene;
     this.#watches = watches;
   }
 
@@ -85,12 +93,20 @@ class Game {
    * @param {Move} move
    */
   #make(move) {
-    const [cluster, { actions, waiting, messages }] = [this.#cluster, this.trace];
-    if (move.kind === "settle") return { finals: this.#settle() };
+    const [cluster, { actions, waiting }] = [this.#cluster, this.trace];
+    if (move.kind === "settle") return this.#settle();
+    if (move.kind === "restart") {
+      cluster.stop(move.node);
+      cluster.start(move.node);
+      return {};
+    }
     if (move.kind === "request") {
       const { node, request } = move;
       actions.push({ at: this.#at, node, request });
-      this.#watch({ from: null, to: node, body: request }, () => this.#open.set(cluster.request(node, request), actions.length - 1));
+      this.#watch({ from: null, to: node, body: request }, () => {
+        const number = cluster.request(node, request);
+        for (const requests of [this.#open, this.#indices]) requests.set(number, actions.length - 1);
+      });
       return {};
     }
     if (move.kind === "timer") {
@@ -102,7 +118,7 @@ class Game {
     const message = waiting.find(({ id }) => id === move.id);
     if (!message) return { isSkipped: true };
     if (move.kind !== "repeat") waiting.splice(waiting.indexOf(message), 1);
-    messages.push({ ...message, arrived: move.kind === "drop" ? null : this.#at });
+    this.trace.messages.push({ ...message, arrived: move.kind === "drop" ? null : this.#at, end: this.#at });
 
     if (move.kind === "drop") this.#drop(message);
     else if (message.kind === "peer") this.#watch(message, () => cluster.deliver(message));
@@ -115,12 +131,12 @@ class Game {
    * @param {boolean} prefersStale
    */
   #deliver(packet, prefersStale) {
-    const { from, to, body, question } = packet;
+    const { from, to, body, question, origin } = packet;
     if (this.#cluster.nodes.includes(to)) return this.#cluster.deliver(packet);
 
-    const store = this.#stores.get(to) ?? new Store();
+    const store = this.#stores.get(to) ?? new Store(this.#scene.seqKv === "adversary");
     this.#stores.set(to, store);
-    this.#cluster.outbox.push({ from: to, to: from, question, body: store.serve(from, body, prefersStale) });
+    this.#cluster.outbox.push({ from: to, to: from, question, origin, body: store.serve(from, body, prefersStale) });
   }
 
   /**
@@ -132,23 +148,35 @@ class Game {
     if (question !== undefined) this.#cluster.deliver({ from: store, to: node, question, body: TIMEOUT });
   }
 
-  /** Runs a reliable network until the nodes have had time to agree, and returns each node's reply to a read. */
+  /**
+   * Runs a reliable network until the nodes have had time to agree, and returns each node's reply to a read. A topic's deadline
+   * shortens that time, unless a message has been lost.
+   */
   #settle() {
     const cluster = this.#cluster;
+    const deadline = this.trace.messages.some(({ arrived }) => arrived === null) ? undefined : this.#scene.game?.deadline;
     cluster.outbox.push(...this.trace.waiting.splice(0));
-    this.#runUntil(() => false);
+    this.#runUntil(() => false, deadline);
 
     const reads = cluster.nodes.map((node) => cluster.request(node, READ));
     this.#runUntil(() => reads.every((read) => cluster.replies.has(read)));
-    return reads.map((read) => cluster.replies.get(read) ?? null);
+    return { deadline, finals: reads.map((read) => cluster.replies.get(read) ?? null) };
   }
 
-  /** @param {() => boolean} isDone */
-  #runUntil(isDone) {
+  /**
+   * @param {() => boolean} isDone
+   * @param {number} limit in milliseconds
+   */
+  #runUntil(isDone, limit = QUIET_TIME) {
     const cluster = this.#cluster;
-    const end = cluster.now + QUIET_TIME;
+    const end = cluster.now + limit;
     for (let fired = 0; ; fired += 1) {
-      for (let packet; (packet = cluster.outbox.shift());) this.#deliver(packet, false);
+      for (let packet; (packet = cluster.outbox.shift());) {
+        // The figure lists the calls of each request. A message that has waited keeps the time of its sending.
+        const message = { ...this.#describe(packet), ...packet };
+        if (message.request !== undefined) this.trace.messages.push({ ...message, arrived: this.#at, end: this.#at });
+        this.#deliver(packet, false);
+      }
       const [timer] = cluster.timers;
       if (isDone() || !timer || timer.due > end || fired === QUIET_TIMERS) return;
       cluster.fire(timer);
@@ -196,7 +224,20 @@ class Game {
     const link = `${packet.from} ${packet.to}`;
     this.#sent.set(link, (this.#sent.get(link) ?? 0) + 1);
     const number = [...this.#sent.values()].reduce((a, b) => a + b);
-    return { ...packet, id: `${link} ${this.#sent.get(link)}`, number, sent: this.#at, kind: packet.question === undefined ? "peer" : "service" };
+    return { ...this.#describe(packet), id: `${link} ${this.#sent.get(link)}`, number };
+  }
+
+  /**
+   * Returns a new message with its time and kind. A call to a store and its answer get the same `callId`.
+   * @param {Packet} packet
+   * @returns {import("../../site/types.d.ts").Sent}
+   */
+  #describe(packet) {
+    const { from, to, question, origin } = packet;
+    if (question === undefined) return { ...packet, sent: this.#at, kind: "peer" };
+
+    const node = this.#cluster.nodes.includes(from) ? from : to;
+    return { ...packet, sent: this.#at, kind: "service", callId: `${node} ${question}`, request: origin && this.#indices.get(origin.number) };
   }
 
   #read() {

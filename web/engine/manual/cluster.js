@@ -2,12 +2,13 @@
 // Learners' nodes without the simulator. Nothing happens by itself: the caller passes each message, and fires each timer.
 
 import { errorName } from "../../../crates/quipu-lessons/runtimes/js/runtime/member.js";
+import { attributing } from "../attribution.js";
 import { freeMemory, limited } from "../guard.js";
 
 /**
  * @typedef {import("../../site/types.d.ts").Body} Body
  * @typedef {import("../../site/types.d.ts").Packet} Packet
- * @typedef {{ member: (host: object, identity: object) => any }} Compiled
+ * @typedef {import("../attribution.js").Compiled} Compiled
  * @typedef {{ node: string, due: number, number: number }} Timer
  */
 
@@ -47,7 +48,7 @@ export class ManualCluster {
    * @param {number[]} seeds the seed of each node's random numbers
    */
   constructor(program, seeds) {
-    this.#program = program;
+    this.#program = attributing(program);
     this.#seeds = seeds;
     this.nodes = seeds.map((_, index) => `n${index}`);
     freeMemory();
@@ -130,8 +131,8 @@ export class ManualCluster {
     return {
       send: (to, body) => this.outbox.push({ from, to, body }),
       reply: (request, body) => this.replies.set(request, body),
-      ask: (to, body) => {
-        this.outbox.push({ from, to, body, question: ++questions });
+      ask: (to, body, /** @type {Packet["origin"]} */ origin = undefined) => {
+        this.outbox.push({ from, to, body, question: ++questions, origin });
         return questions;
       },
       timer: (ms) => {

@@ -23,7 +23,7 @@ export function reenact(program, { inputs, seeds }) {
   const cluster = new ManualCluster(program, seeds);
   const calls = new StoreCalls(cluster);
   /** @type {Memory} */
-  const memory = { states: cluster.nodes.map((node) => ({ node, at: 0, state: cluster.state(node) })), steps: [] };
+  const memory = { states: cluster.nodes.map((node) => ({ node, at: 0, state: cluster.state(node) })), steps: [], calls: calls.all };
   /** @type {Map<string, number>} */
   const requests = new Map();
 
@@ -65,6 +65,11 @@ function agree(recorded, repeated) {
 
 /** The open calls to stores. Their timeouts, like timers, are not among the inputs. */
 class StoreCalls {
+  /**
+   * All calls so far, open or not.
+   * @type {NonNullable<Memory["calls"]>}
+   */
+  all = [];
   /** @type {(import("../../site/types.d.ts").Packet & { due: number })[]} */
   #open = [];
   #cluster;
@@ -82,6 +87,7 @@ class StoreCalls {
     const cluster = this.#cluster;
     for (;;) {
       const asked = cluster.outbox.splice(0).filter(({ question }) => question !== undefined);
+      this.all.push(...asked.map(({ from, question, origin }) => ({ node: from, question, sent: cluster.now, requested: origin?.at })));
       this.#open.push(...asked.map((packet) => ({ ...packet, due: cluster.now + ANSWER_WITHIN })));
 
       const [[timer], [call]] = [cluster.timers, this.#open];

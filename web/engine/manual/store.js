@@ -1,32 +1,40 @@
 // @ts-check
-// A key-value store whose caller decides whether an answer is stale. It has the rules of `seq-kv` in `crates/quipu-sim`.
+// A sequentially consistent key-value store whose caller decides whether an answer is stale.
+//
+// The store keeps the order of its operations. A current one goes to the end, and a stale one directly after its node's last
+// operation. `seq-kv` in `crates/quipu-sim` has the same rules.
 
 import { canonical } from "./cluster.js";
 
-/** @typedef {import("../../site/types.d.ts").Body} Body */
+/**
+ * @typedef {import("../../site/types.d.ts").Body} Body
+ * @typedef {{ node: string, request: Body, answer: Body, state: Body }} Operation `state` is the store after it
+ */
 
 const MISSING = { type: "error", code: 20, text: "key does not exist" };
 
 export class Store {
-  /**
-   * The newest state. Each change replaces the object.
-   * @type {Body}
-   */
-  state = {};
-  /**
-   * The state that each node saw last.
-   * @type {Map<string, Body>}
-   */
-  #seen = new Map();
+  /** @type {Operation[]} */
+  #order = [];
+  #isAdversary;
+
+  /** @param {boolean} isAdversary whether a change may go into the past, too. Maelstrom's store puts each change last. */
+  constructor(isAdversary) {
+    this.#isAdversary = isAdversary;
+  }
+
+  /** The newest state. Each change replaces the object. */
+  get state() {
+    return this.#order.at(-1)?.state ?? {};
+  }
 
   /**
-   * Returns true if an older state may answer a request: the node is behind, and the request changes nothing there.
+   * Returns true if an older state may answer a request.
    * @param {string} node
    * @param {Body} request
    */
   canBeStale(node, request) {
-    const old = this.#seen.get(node) ?? {};
-    return canonical(old) !== canonical(this.state) && canonical(apply(old, request).state) === canonical(old);
+    return this.#inPast(node, request) !== null;
   }
 
   /**
@@ -36,12 +44,38 @@ export class Store {
    * @param {boolean} prefersStale
    */
   serve(node, request, prefersStale) {
-    if (prefersStale && this.canBeStale(node, request)) return apply(this.#seen.get(node) ?? {}, request).answer;
+    const past = prefersStale ? this.#inPast(node, request) : null;
+    if (past) {
+      this.#order = past.order;
+      return past.answer;
+    }
 
-    const { state, answer } = apply(this.state, request);
-    this.state = state;
-    this.#seen.set(node, state);
-    return answer;
+    const outcome = apply(this.state, request);
+    this.#order.push({ node, request, ...outcome });
+    return outcome.answer;
+  }
+
+  /**
+   * Returns the order with a request directly after its node's last operation, and its answer there. Returns null if the node is
+   * up to date, or if the request may not go there, for example because it would contradict an answer that has been given.
+   * @param {string} node
+   * @param {Body} request
+   */
+  #inPast(node, request) {
+    const position = this.#order.findLastIndex((operation) => operation.node === node) + 1;
+    const old = this.#order[position - 1]?.state ?? {};
+    if (canonical(old) === canonical(this.state)) return null;
+
+    const { state, answer } = apply(old, request);
+    if (!this.#isAdversary && canonical(state) !== canonical(old)) return null;
+
+    const order = [...this.#order.slice(0, position), { node, request, state, answer }];
+    for (const later of this.#order.slice(position)) {
+      const outcome = apply(order[order.length - 1].state, later.request);
+      if (canonical(outcome.answer) !== canonical(later.answer)) return null;
+      order.push({ ...later, ...outcome });
+    }
+    return { order, answer };
   }
 }
 

@@ -34,18 +34,18 @@ export function sceneEvents({ nodes, messages, steps, requests }, actions) {
     if (restart) all.push({ at, words: `${restart} restarts.` });
   }
 
-  for (const { from, to, kind, body, arrived, end, news } of messages) {
-    if (arrived === null) all.push({ at: end, name: `${to} misses a message from ${from}`, words: `A message from ${from} to ${to} is lost.`, isQuiet: !news });
-    else if (kind === "service") all.push({ at: arrived, name: `${to} hears from ${from}`, call: { from, node: to }, words: serviceWords(from, to, body) });
+  for (const { from, to, kind, body, arrived, end, news, callId, request } of messages) {
+    if (arrived === null) all.push({ at: end, name: `${to} misses a message from ${from}`, words: `A message from ${from} to ${to} is lost.`, isQuiet: !news, request });
+    else if (kind === "service") all.push({ at: arrived, name: `${to} hears from ${from}`, call: { from, node: to }, callId, request, words: serviceWords(from, to, body) });
   }
   all.push(...deliveries(steps, nodes));
 
   const served = new Set(steps.filter(({ from }) => from === null));
-  for (const { at, node, request, answer } of requests) {
+  for (const { at, node, request, answer, index } of requests) {
     const step = [...served].find((step) => step.node === node && step.body.type === request.type && at <= step.at && step.at < at + CLIENT_DELAY);
     if (step) served.delete(step);
-    all.push({ at: step?.at ?? at, step, name: `${node} gets a request`, words: requests.filter((other) => other.at === at).map(asks).join(" ") });
-    if (answer && hasContent(answer.body)) all.push({ at: answer.at, words: answers(node, answer.body) });
+    all.push({ at: step?.at ?? at, step, request: index, name: `${node} gets a request`, words: requests.filter((other) => other.at === at).map(asks).join(" ") });
+    if (answer && hasContent(answer.body)) all.push({ at: answer.at, request: index, words: answers(node, answer.body) });
   }
   return all.sort((a, b) => a.at - b.at);
 }
@@ -85,12 +85,13 @@ function deliveries(steps, nodes) {
  * @returns {Happening[]}
  */
 export function handEvents({ log, steps, replies, actions }) {
-  const opening = { at: 0, words: "Every message now waits for you. Can you make a node show a wrong value?" };
+  const opening = { at: 0, words: "Every message now waits for you." };
   return [opening, ...log.map((entry) => {
     const step = steps.find(({ at }) => at === entry.at);
     const told = replies.filter(({ at, body }) => at === entry.at && hasContent(body)).map(({ request, body }) => answers(actions[request].node, body));
     const call = entry.message && entry.move.kind !== "drop" ? { from: entry.message.from, node: entry.message.to } : undefined;
-    return { at: entry.at, step, call, words: [moveWords(entry, step), ...told].join(" ") };
+    const request = entry.move.kind === "request" ? actions.findIndex(({ at }) => at === entry.at) : entry.message?.request;
+    return { at: entry.at, step, call, callId: call && entry.message?.callId, request, words: [moveWords(entry, step), ...told].join(" ") };
   })];
 }
 
@@ -98,8 +99,9 @@ export function handEvents({ log, steps, replies, actions }) {
  * @param {import("../types.d.ts").HandTrace["log"][number]} entry
  * @param {Step | undefined} step
  */
-function moveWords({ move, message, isSkipped }, step) {
-  if (move.kind === "settle") return "The network delivers every message, and the nodes have time to agree.";
+function moveWords({ move, message, isSkipped, deadline }, step) {
+  if (move.kind === "settle") return `The network delivers every message, and the nodes have ${deadline ? `${deadline} ms` : "time"} to agree.`;
+  if (move.kind === "restart") return `${move.node} loses its memory, and restarts.`;
   if (move.kind === "request") return asks(move);
   if (move.kind === "timer") return isSkipped ? `In this program, ${move.node} has no timer.` : `${move.node}'s timer fires.`;
   if (!message) return "This program has not sent the message of your last move.";

@@ -1,8 +1,8 @@
 // @ts-check
-// The controls with which the reader is the network: the waiting messages, and the verdict at the end.
+// The controls with which the reader is the network: the goal, the waiting messages, and the verdict at the end.
 
 import { h } from "../dom.js";
-import { isImpossible, judge } from "./verdict.js";
+import { badge } from "./requests.js";
 import { contentWords, dyeOf } from "./words.js";
 
 /**
@@ -10,8 +10,6 @@ import { contentWords, dyeOf } from "./words.js";
  * @typedef {import("./player.js").Player} Player
  */
 
-/** The workloads whose nodes serve a plain read, so that there can be a verdict. */
-const JUDGED = ["g-counter", "pn-counter", "or-set", "mv-register", "cart", "text"];
 /** The number of waiting messages that are listed. */
 const LISTED = 50;
 
@@ -26,18 +24,26 @@ export function handSwitch(player) {
 }
 
 /**
+ * Returns the line that states the goal. It is hidden while the simulator is the network.
+ * @param {Player} player
+ */
+export function handGoal(player) {
+  const line = h("p", { class: "goal", hidden: true }, h("b", {}, "Your goal: "), player.scene.game.goal);
+  player.on(() => { line.hidden = !player.isByHand; });
+  return line;
+}
+
+/**
  * Returns the list of waiting messages with its buttons. It is hidden while the simulator is the network.
  * @param {Player} player
- * @param {string} workload
  */
-export function handControls(player, workload) {
+export function handControls(player) {
   const list = h("div", { class: "waiting", role: "group", "aria-label": "Waiting messages", tabindex: "-1" });
   const verdict = h("p", { class: "outcome", role: "status" });
   const button = (/** @type {string} */ words, /** @type {() => void} */ onclick) => h("button", { type: "button", onclick }, words);
-  const isJudged = JUDGED.includes(workload);
   const element = h("div", { class: "hand", hidden: true }, list, verdict,
     h("div", { class: "controls" },
-      button(isJudged ? "Deliver all and check" : "Deliver all", () => player.move({ kind: "settle" })),
+      button("Deliver all and check", () => player.move({ kind: "settle" })),
       button("Undo", () => player.playByHand(player.moves?.slice(0, -1))),
       button("Clear", () => player.playByHand([]))));
 
@@ -48,31 +54,19 @@ export function handControls(player, workload) {
 
     const [trace] = player.traces;
     keepingFocus(list, () => list.replaceChildren(...drawWaiting(player, trace)));
-    const found = isJudged ? verdictOf(trace, workload) : null;
+    const found = trace.verdict;
     verdict.replaceChildren(...(found ? [h("b", { class: found.isBroken ? "bad" : "good" }, found.isBroken ? "You broke it." : "Not broken."), ` ${found.text}`] : []));
   });
   return element;
 }
 
 /**
- * Returns the verdict after the last move, if there is one. A node that reads from a store must also give current answers.
- * @param {any} trace
- * @param {string} workload
- */
-function verdictOf({ requests, stores, readings, finals }, workload) {
-  const all = Object.values(requests).flat();
-  const stale = stores.length > 0 && !readings.n0 && all.find((read) => isImpossible(read, all, Infinity));
-  if (stale) return { isBroken: true, text: `${stale.node} has answered ${stale.answer.body.value}, which does not match the adds that were confirmed before.` };
-  return finals ? judge(finals, all, workload) : null;
-}
-
-/**
  * @param {Player} player
- * @param {{ waiting: Waiting[], timers: string[], finals?: unknown }} trace
+ * @param {{ waiting: Waiting[], timers: string[], verdict: unknown }} trace
  */
-function drawWaiting(player, { waiting, timers, finals }) {
+function drawWaiting(player, { waiting, timers, verdict }) {
   const hint = (/** @type {string} */ text) => h("p", { class: "hint" }, text);
-  if (finals) return [];
+  if (verdict && waiting.length === 0) return [];
   if (waiting.length === 0) return [hint(`No message is waiting. Send a request to a node${timers.length > 0 ? ", or fire its timer to let it send" : ""}.`)];
 
   const list = h("ul", {}, waiting.slice(0, LISTED).map((message) => drawMessage(player, message)));
@@ -84,18 +78,19 @@ function drawWaiting(player, { waiting, timers, finals }) {
  * @param {Waiting} message
  */
 function drawMessage(player, message) {
-  const { id, number, from, to, kind, canBeStale } = message;
+  const { id, number, from, to, kind, canBeStale, request } = message;
+  const letter = player.traces[0].letters.get(request);
   /** @type {(move: "deliver" | "repeat" | "drop" | "stale", words: string, title?: string) => HTMLElement} */
   const button = (move, words, title) => {
     return h("button", { type: "button", title, "aria-label": `${words}: message ${number}, from ${from} to ${to}`, onclick: () => player.move({ kind: move, id }) }, words);
   };
   return h("li", { style: dyeOf(`${from} ${to}`) },
     h("span", { class: "badge" }, number),
-    h("span", { class: "content" }, h("b", {}, `${from} → ${to}`), " ", contentWords(message)),
+    h("span", { class: "content" }, h("b", {}, `${from} → ${to}`), " ", letter && [badge(letter), " "], contentWords(message)),
     h("span", { class: "requests" },
       button("deliver", "Deliver"),
       kind === "peer" && button("repeat", "Repeat", "Delivers a copy, and keeps the message for later"),
-      canBeStale && button("stale", "Stale", `Delivers it, and the store answers from the state that ${from} saw last`),
+      canBeStale && button("stale", "Stale", `Delivers it, and the store carries it out on the state that ${from} saw last`),
       button("drop", "Drop")));
 }
 

@@ -5,16 +5,19 @@ import { liveHistory } from "../history/index.js";
 import { isTree } from "../rga/layout.js";
 import { drawTree } from "../rga/tree.js";
 import { buttons } from "./actions.js";
+import { drawCall } from "./call-table.js";
+import { callOf } from "./calls.js";
 import { drawState } from "./cords.js";
 import { sceneOfStory } from "./film.js";
-import { handControls, handSwitch } from "./hand.js";
+import { handControls, handGoal, handSwitch } from "./hand.js";
 import { ROWS, drawMerge } from "./merge.js";
 import { Network } from "./network.js";
 import { Player } from "./player.js";
+import { badge, cardsAt, drawCards } from "./requests.js";
 import { timeline } from "./timeline.js";
 import { eventAt, latest } from "./trace.js";
 import { isImpossible, isServed } from "./verdict.js";
-import { hasContent, number, requestWords } from "./words.js";
+import { number, progressWords, requestWords } from "./words.js";
 
 /** The time for which a figure stands at its telling moment before it plays, in milliseconds. */
 const HOLD = 1200;
@@ -30,7 +33,7 @@ export function liveCluster(programs, setup, workload, figure, topic = figure) {
   const problem = h("p", { class: "problem", role: "alert" });
   const element = h("div", { class: `cluster views-${programs.length}`, role: "group", "aria-label": player.isStory ? "The failing run in the cluster" : "Live cluster" },
     h("div", { class: "views" }, views.map((view) => view.element)),
-    timeline(player, figure), hasHand(player) && handControls(player, workload), problem);
+    timeline(player, figure), hasHand(player) && handControls(player), problem);
   player.on((what, error) => {
     if (what !== "time") element.setAttribute("aria-busy", String(what === "run"));
     if (what === "problem") problem.textContent = `The cluster cannot run: ${error.message}`;
@@ -57,7 +60,7 @@ export function storyCluster(program, failure, workload) {
 }
 
 /** True if the reader can be the network. Two programs would each need their own moves. */
-const hasHand = (/** @type {Player} */ player) => player.programs.length === 1 && !player.isStory;
+const hasHand = (/** @type {Player} */ player) => player.programs.length === 1 && player.scene.game !== undefined;
 
 /** Resolves when the element is first seen. */
 function seen(element) {
@@ -92,7 +95,8 @@ class View {
     this.merge = h("div", { class: "merge" });
     const head = h("div", { class: "head" }, typeof title === "string" ? h("h2", {}, title) : (title ?? h("span")), this.tally, hasHand(player) && handSwitch(player));
     this.history = showsHistory ? liveHistory() : null;
-    this.element = h("div", { class: "view" }, head, this.network.element, this.columns, h("div", { class: "event" }, this.words, this.merge), this.history?.element);
+    this.element = h("div", { class: "view" }, head, hasHand(player) && handGoal(player), this.network.element, this.columns,
+      h("div", { class: "event" }, this.words, this.merge), this.history?.element);
   }
 
   update(what) {
@@ -118,7 +122,8 @@ class View {
   layoutColumns({ nodes, stores }) {
     const names = [...nodes, ...stores];
     this.drawn = new Map();
-    this.cells = names.map((name) => ({ name, state: h("div", { class: "state" }), request: h("div", { class: "request" }) }));
+    this.cells = names.map((name) => ({ name, state: h("div", { class: "state" }), request: h("div", { class: stores.length > 0 ? "cards-of-node" : "request" }) }));
+    this.columns.classList.toggle("with-store", stores.length > 0);
     this.columns.style.gridTemplateColumns = `repeat(${names.length}, minmax(0, 1fr))`;
     this.columns.replaceChildren(...this.cells.map(({ name, state, request }, at) => {
       const isNode = at < nodes.length;
@@ -131,7 +136,11 @@ class View {
     const { time } = this.player;
     for (const { name, state, request } of this.cells) {
       const entry = latest(trace.states[name], time);
-      const words = lastRequest(trace.requests[name], time);
+      const last = latest(trace.requests[name], time);
+      // The history of the store tells of the earlier requests, and needs their room.
+      const listed = (at) => cardsAt(trace, name, at, this.history ? 1 : undefined);
+      const cards = trace.stores.length > 0 && listed(time);
+      const words = cards ? JSON.stringify(cards) : last ? progressWords(last, time) : "";
       const reading = this.reading(name);
       const text = !this.player.isStopped(name) && reading && this.count(name) === undefined ? requestWords(reading) : "";
       const isStopped = this.player.isStopped(name);
@@ -140,9 +149,15 @@ class View {
       this.drawn.set(name, key);
       for (const button of state.parentElement.querySelectorAll("button")) button.disabled = isStopped;
       state.parentElement.querySelector(".timer")?.toggleAttribute("hidden", !trace.timers.includes(name));
+      state.parentElement.querySelector(".restart")?.toggleAttribute("hidden", !(this.player.isByHand && this.player.scene.game.restarts));
       state.replaceChildren(text && h("div", { class: "reading" }, text), ...this.drawState(name, entry?.state, trace.nodes));
+      if (cards) {
+        // An invisible copy of the final list reserves its room, so that the controls below stay in place.
+        request.replaceChildren(drawCards(cards), h("div", { "aria-hidden": "true" }, drawCards(listed(Number.MAX_VALUE))));
+        continue;
+      }
       request.textContent = words;
-      request.classList.toggle("wrong", this.count(name) === undefined && isImpossible(latest(trace.requests[name], time), Object.values(trace.requests).flat(), time));
+      request.classList.toggle("wrong", this.count(name) === undefined && isImpossible(last, Object.values(trace.requests).flat(), time));
     }
   }
 
@@ -156,20 +171,24 @@ class View {
   updateEvent(trace, event) {
     this.rows = Math.max(this.rows ?? 0, Math.min(trace.rows, ROWS));
     this.merge.style.setProperty("--rows", this.rows);
-    this.merge.hidden = trace.rows === 0 && (trace.stores.length > 0 || this.rows === 0);
+    this.merge.hidden = this.rows === 0 || (this.history !== null && trace.stores.length > 0);
     // A playing figure would talk without a pause.
     this.words.setAttribute("aria-live", this.player.isTouched && !this.player.isPlaying ? "polite" : "off");
     if (this.event === event) return;
 
     this.event = event;
-    this.words.replaceChildren(event?.isGuilty ? h("b", { class: "bad" }, "Here it goes wrong: ") : "", event?.words ?? "");
-    this.merge.replaceChildren((event?.step && drawMerge(event.step, trace, this.workload)) ?? "");
+    const letter = trace.letters.get(event?.request);
+    this.words.replaceChildren(event?.isGuilty ? h("b", { class: "bad" }, "Here it goes wrong: ") : "", ...(letter ? ["Request ", badge(letter), ": "] : []), event?.words ?? "");
+
+    const call = event && callOf(trace.calls, event);
+    const nameOf = ({ request, node }) => trace.letters.get(request) ?? node;
+    this.merge.replaceChildren((call ? drawCall(call, nameOf) : event?.step && drawMerge(event.step, trace, this.workload)) ?? "");
   }
 
-  /** Shows the sum of all acknowledged adds. At the end, nodes and stores that have another number are marked. */
-  updateTally({ requests, nodes, stores, states, finals }) {
-    const { time, setup, isByHand, isScripted } = this.player;
-    const isOver = isByHand ? finals !== undefined : isScripted && time >= setup.until;
+  /** Shows the sum of all acknowledged adds. At the end, nodes and stores that have another number are marked. By hand, the verdict decides. */
+  updateTally({ requests, nodes, stores, states, verdict }) {
+    const { time, setup, isScripted } = this.player;
+    const isOver = isScripted && time >= setup.until;
     const adds = Object.values(requests).flat().filter((add) => "delta" in add.request && isServed(add, time));
     const sum = adds.reduce((total, { request }) => total + request.delta, 0);
     this.tally.textContent = adds.length > 0 ? `added: ${sum}` : "";
@@ -181,6 +200,7 @@ class View {
       const numbers = Object.values(latest(states[store], time)?.state ?? {}).filter((value) => typeof value === "number");
       mark(this.network.stores.get(store), numbers.length === 1 ? numbers[0] : undefined);
     }
+    this.network.circles.get(verdict?.node)?.element.classList.add("wrong");
   }
 
   /** The number that a client would read from a node, if it is a number. */
@@ -197,13 +217,4 @@ class View {
     const next = this.player.isScripted && reading?.at < state?.at && readings[node].find(({ at }) => at > state.at);
     return (next || reading)?.body;
   }
-}
-
-/** The last request to a node, with its answer if there is one yet. */
-function lastRequest(requests, time) {
-  const last = latest(requests, time);
-  if (!last) return "";
-  const words = requestWords(last.request);
-  if (!last.answer || last.answer.at > time) return `${words} …`;
-  return hasContent(last.answer.body) ? `${words}: ${requestWords(last.answer.body)}` : `${words} ✓`;
 }

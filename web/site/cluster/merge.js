@@ -46,14 +46,29 @@ export function drawMerge(step, { nodes, usesMax, states }, workload) {
   const siblings = isRegister ? all.filter(({ kind, result }) => kind === "tag" && result !== undefined).length : 0;
   const titles = from ? [["mine", `at ${node}`], ["received", `from ${from}`], ["result", siblings > 1 ? `${siblings} siblings` : `at ${node}`]]
     : [["before", `at ${node}`], ["after", `at ${node}`]];
-  return h("table", { "aria-label": from ? `The merge at ${node}` : `The change at ${node}` },
-    omitted > 0 && h("caption", {}, `${omitted} more ${omitted === 1 ? "entry" : "entries"}${telling.length > ROWS_MAX ? "" : ", the same on both sides"}`),
+  const caption = omitted > 0 && `${omitted} more ${omitted === 1 ? "entry" : "entries"}${telling.length > ROWS_MAX ? "" : ", the same on both sides"}`;
+  return drawTable(from ? `The merge at ${node}` : `The change at ${node}`, titles, rows.map(line), caption);
+}
+
+/**
+ * Draws the frame of a table whose rows have a name, a value for each title, and a reason.
+ * @param {string} label
+ * @param {string[][]} titles each with its second line
+ * @param {HTMLElement[]} rows
+ * @param {string | false} [caption]
+ */
+export function drawTable(label, titles, rows, caption = false) {
+  return h("table", { "aria-label": label },
+    caption && h("caption", {}, caption),
     h("thead", {}, h("tr", {},
       h("th", { scope: "col" }, h("span", { class: "unseen" }, "entry")),
       titles.map(([title, where]) => h("th", { scope: "col" }, h("b", {}, title), ` ${where}`)),
       h("th", { scope: "col", class: "why" }, h("span", { class: "unseen" }, "reason")))),
-    h("tbody", {}, rows.map(line)));
+    h("tbody", {}, rows));
 }
+
+/** Draws the lack of a value. */
+export const absent = (text = "–") => h("span", { class: "absent", role: "img", "aria-label": "none" }, text);
 
 /**
  * Draws one side of a row. An entry that this side has had, and no longer has, is struck out.
@@ -64,7 +79,7 @@ export function drawMerge(step, { nodes, usesMax, states }, workload) {
 function cell({ kind, mine, received, result }, value, isKnown) {
   if (value !== undefined) return tile(value);
   if (isKnown) return tile(mine ?? received ?? result, { isRemoved: true });
-  return kind === "slot" ? tile(0) : h("span", { class: "absent", role: "img", "aria-label": "none" }, "–");
+  return kind === "slot" ? tile(0) : absent();
 }
 
 /**

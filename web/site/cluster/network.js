@@ -61,22 +61,28 @@ export class Network {
       // A name without a count stands in the middle.
       name.setAttribute("y", this.y + (text ? -5 : 5));
     }
-    const { messages, waiting, nodes } = player.traces[this.index];
+    const { messages, waiting, nodes, letters } = player.traces[this.index];
     const moving = player.isByHand ? [] : messages.filter((message) => message.sent <= player.time && player.time < message.end);
     this.labels = [];
     const arrival = step?.from in this.x && step.node in this.x && step.from !== step.node && !player.isCut(step.from, step.node) ? [this.arrival(step.from, step.node)] : [];
-    this.messages.replaceChildren(...arrival, ...moving.map((message) => this.message(message, nodes)), ...waiting.flatMap((message) => this.parked(message, waiting)));
+    this.messages.replaceChildren(...arrival, ...moving.map((message) => this.message(message, nodes, letters.get(message.request))), ...waiting.flatMap((message) => this.parked(message, waiting)));
   }
 
   /** An arrow along the link on which a message has arrived. */
   arrival(from, to) {
-    const distance = (t) => Math.hypot(this.point(from, to, t).x - this.x[to], this.point(from, to, t).y - this.y);
-    let t = 1;
-    while (t > 0.5 && distance(t) < RADIUS + (this.stores.has(to) ? 8 : 2)) t -= 0.005;
+    const t = this.shortOf(from, to, RADIUS + (this.stores.has(to) ? 8 : 2));
     const [tail, tip] = [this.point(from, to, t - 0.04), this.point(from, to, t)];
     const angle = (Math.atan2(tip.y - tail.y, tip.x - tail.x) * 180) / Math.PI;
     return svg("g", { class: "arrival", style: dyeOf(`${from} ${to}`) }, svg("path", { d: this.arc(from, to) }),
       svg("polygon", { points: "2,0 -13,7 -13,-7", transform: `translate(${tip.x} ${tip.y}) rotate(${angle})` }));
+  }
+
+  /** Returns the last position on a link, from 0.5 to 1, that is at least a distance from its end. */
+  shortOf(from, to, gap) {
+    const distance = (t) => Math.hypot(this.point(from, to, t).x - this.x[to], this.point(from, to, t).y - this.y);
+    let t = 1;
+    while (t > 0.5 && distance(t) < gap) t -= 0.005;
+    return t;
   }
 
   /** A waiting message, with its number in the list. The first few of each direction queue on their sender's half of the link. */
@@ -117,17 +123,29 @@ export class Network {
     return element;
   }
 
-  message({ from, to, sent, end, arrived, reach, news, kind, body }, nodes) {
+  /** A message on its way. One to or from a store bears the `letter` of its request, and has its label wherever there is room. */
+  message({ from, to, sent, end, arrived, reach, news, kind, body }, nodes, letter) {
     const progress = (this.player.time - sent) / (end - sent);
-    const { x, y } = this.point(from, to, progress * reach);
+    // A letter stays outside the node and the store, so that it can be read all the way.
+    const last = letter ? this.shortOf(from, to, RADIUS + 14) : 1;
+    const { x, y } = this.point(from, to, 1 - last + (2 * last - 1) * progress * reach);
     const isRight = this.x[to] > this.x[from];
     const at = y + (isRight ? -4 : 4);
-    const [text, baseline] = [label({ body, kind }, nodes), at + (isRight ? -9 : 17)];
-    const isLabelled = news && progress > 0.25 && progress < 0.75 && this.claim(text, x, baseline);
+    const [text, baseline] = [label({ body, kind }, nodes), at + (isRight ? -9 : 17) + (letter ? (isRight ? -3 : 3) : 0)];
+    const middle = letter ? this.between(from, to, x, text) : x;
+    const isLabelled = (letter || (news && progress > 0.25 && progress < 0.75)) && this.claim(text, middle, baseline);
     const author = nodes.indexOf(kind === "service" && !nodes.includes(from) ? to : from);
     return svg("g", { class: news ? "news" : "old", style: `--dye: var(--dye-${author % 6}); opacity: ${arrived === null ? Math.min(1, 2 - 2 * progress) : 1}` },
-      svg("circle", { cx: x, cy: at, r: news ? 5 : 2.5 }),
-      isLabelled && svg("text", { x, y: baseline }, text));
+      svg("circle", { cx: x, cy: at, r: letter ? 8 : news ? 5 : 2.5 }),
+      letter && svg("text", { class: "on-dot", x, y: at + 4 }, letter),
+      isLabelled && svg("text", { x: middle, y: baseline }, text));
+  }
+
+  /** Moves the middle of a label towards the middle of its link, until the label is clear of both ends. */
+  between(one, other, x, text) {
+    const [middle, span] = [(this.x[one] + this.x[other]) / 2, Math.abs(this.x[one] - this.x[other])];
+    const play = Math.max(0, (span - text.length * CHARACTER) / 2 - RADIUS - 6);
+    return Math.max(middle - play, Math.min(x, middle + play));
   }
 
   /** Reserves the place of a message's label for this frame. Returns false if another label is there. */

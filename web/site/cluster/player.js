@@ -78,9 +78,9 @@ export class Player {
       for (const { program, failure } of this.programs) {
         let trace;
         if (failure) trace = traceOfStory(failure, await engine.reenact(program, failure));
-        else if (moves) trace = await engine.byHand(program, scene.nodeCount, moves);
+        else if (moves) trace = await engine.byHand(program, scene, moves);
         else trace = await engine.cluster(program, storesOf(program).length > 0 ? scene : watched(scene));
-        if (moves) setup = { nodeCount: scene.nodeCount, actions: trace.actions, until: moves.length };
+        if (moves) setup = { nodeCount: scene.nodeCount, game: scene.game, actions: trace.actions, until: moves.length };
         traces.push(prepare(trace, setup, program));
         if (turn !== this.turn) return false;
       }

@@ -1,7 +1,10 @@
 // A trace of the engine, prepared for display: what each node knows and shows at any time, and which messages bring news.
 
+import { callsOf } from "./calls.js";
 import { rowsOf } from "./difference.js";
 import { handEvents, sceneEvents } from "./events.js";
+import { judge } from "./rules.js";
+import { letterOf } from "./words.js";
 
 /** Milliseconds between two hidden reads, which tell what a client would see. */
 const WATCH = 20;
@@ -9,7 +12,7 @@ const LOST_AFTER = 50;
 
 /** The stores that a program uses. Without any, reads have no effect, and the page may read at any time. */
 export function storesOf({ source = "" }) {
-  const named = [...source.matchAll(/\bcx\.kv\("([\w-]+)"\)/g)].map(([, name]) => name);
+  const named = [...source.matchAll(/\bcx\.kv\(["'`]([\w-]+)["'`]\)/g)].map(([, name]) => name);
   return [...new Set(/\bcx\.(read|write|cas)\b/.test(source) ? ["seq-kv", ...named] : named)];
 }
 
@@ -46,20 +49,23 @@ export function prepare(trace, setup, program) {
     return reply.node ?? nodes[(reply.request - setup.actions.length) % nodes.length];
   });
   const requests = setup.actions.flatMap((action, index) => {
-    return action.request ? [{ ...action, answer: answers.get(index) }] : [];
-  });
+    return action.request ? [{ ...action, index, answer: answers.get(index) }] : [];
+  }).map((request, position) => ({ ...request, position }));
   const messages = travelling(trace.messages, states, setup);
   const { steps = [], waiting = [], timers = [], log, problem } = trace;
   const events = trace.events ?? (log ? handEvents(trace) : sceneEvents({ nodes, messages, steps, requests }, setup.actions));
   const merges = events.filter(({ step, isQuiet }) => step && !isQuiet);
-  return {
-    nodes, stores, messages, states, readings, events, waiting, timers, problem,
+  const prepared = {
+    nodes, stores, messages, states, readings, events, waiting, timers, log, problem,
+    calls: callsOf([...messages, ...waiting], stores, states),
+    /** The letter of each request, by its index. Only the requests of nodes with a store take long enough to need one. */
+    letters: new Map(stores.length > 0 ? requests.map(({ index, position }) => [index, letterOf(position)]) : []),
     requests: groupBy(requests, (request) => request.node),
-    finals: log?.at(-1)?.finals,
     usesMax: /\bmax\(/.test(program.source),
-    /** The number of rows of its largest merge. Nodes that only talk to a store have none. */
-    rows: trace.rows ?? (stores.length > 0 && !steps.some(({ from }) => from) ? 0 : Math.max(0, ...merges.map(({ step }) => rowsOf(step, nodes).length))),
+    /** The number of rows of its largest merge. A call to a store has one. */
+    rows: trace.rows ?? (stores.length > 0 && !steps.some(({ from }) => from) ? 1 : Math.max(Math.min(1, stores.length), ...merges.map(({ step }) => rowsOf(step, nodes).length))),
   };
+  return { ...prepared, verdict: log && setup.game ? judge(prepared, setup.game) : null };
 }
 
 function groupBy(list, key) {

@@ -66,6 +66,9 @@ export function number(value) {
   return String(Number.isInteger(value) ? value : Number(value.toFixed(3)));
 }
 
+/** The smallest and the largest of some numbers, or one number if they are equal. */
+export const rangeWords = (/** @type {number[]} */ range) => [...new Set(range)].map(number).join(" to ");
+
 /** True if a reply says more than that its request is done. */
 export const hasContent = (/** @type {Record<string, any>} */ { type }) => ["read_ok", "send_ok", "txn_ok", "error"].includes(type);
 
@@ -88,6 +91,20 @@ export function requestWords(/** @type {Record<string, any>} */ { type, ...body 
     default: return type.replace(/_ok$/, " done").replace(/_/g, " ");
   }
 }
+
+/**
+ * A request, with its answer if there is one at a time.
+ * @param {import("./verdict.js").Request} served
+ * @param {number} time
+ */
+export function progressWords({ request, answer }, time) {
+  const words = requestWords(request);
+  if (!answer || answer.at > time) return `${words} …`;
+  return hasContent(answer.body) ? `${words}: ${requestWords(answer.body)}` : `${words} ✓`;
+}
+
+/** The name of a request in a figure with a store. Waiting messages have numbers, so requests have letters. */
+export const letterOf = (/** @type {number} */ position) => String.fromCharCode(65 + (position % 26)) + (position < 26 ? "" : Math.floor(position / 26) + 1);
 
 /** The label of a travelling message, a few characters long. */
 export function label({ body, kind }, nodes) {

@@ -33,7 +33,7 @@ export function taskFigure(task, page) {
   const { program: _, ...setup } = task.cluster;
   const programs = [actor(task, "start", "Broken")];
   if (task.solution.javascript) programs.push(actor(task, "solution", "Fixed"));
-  return liveCluster(programs, setup, "buttons" in task ? task.buttons : task.options.workload, page, "slug" in task ? task.slug : page).element;
+  return liveCluster(programs, setup, "options" in task ? (task.buttons ?? task.options.workload) : task.buttons, page, "slug" in task ? task.slug : page).element;
 }
 
 /** The HTML that shows this page in another one. Other pages cannot show a file. */

@@ -40,8 +40,10 @@ function sceneOf({ task, nodeCount, latency, until, actions }) {
   const names = Array.from({ length: nodeCount }, (_, index) => `n${index}`);
   const isThere = (/** @type {any} */ { node, kill, restart, cut, heal }) => [node, kill, restart, ...(cut ?? heal ?? [])].every((name) => !/^n\d+$/.test(name ?? "") || names.includes(name));
   const moved = actions ?? task.cluster.actions.filter(isThere);
-  return { nodeCount, latency, until: Math.max(until, ...moved.map(({ at }) => Math.min(at, LONGEST))), seed: task.cluster.seed, actions: moved };
+  return { nodeCount, latency, until: Math.max(until, ...moved.map(({ at }) => Math.min(at, LONGEST))), seed: task.cluster.seed, game: task.cluster.game, actions: moved };
 }
+
+const buttonsOf = (/** @type {import("../types.d.ts").Task} */ task) => task.buttons ?? task.options.workload;
 
 /** @param {ReturnType<typeof settings>} chosen
  * @returns {Program}
@@ -58,7 +60,7 @@ function nodeOf({ task, version, source, language: written }) {
 export function sandboxFigure(shared) {
   const chosen = settings(shared);
   const place = h("div", { class: "place" });
-  showOrAsk(chosen, place, () => place.replaceChildren(liveCluster([{ program: nodeOf(chosen) }], sceneOf(chosen), chosen.task.options.workload).element));
+  showOrAsk(chosen, place, () => place.replaceChildren(liveCluster([{ program: nodeOf(chosen) }], sceneOf(chosen), buttonsOf(chosen.task)).element));
   return place;
 }
 
@@ -88,7 +90,7 @@ export function sandbox(shared) {
     };
   };
   const show = () => {
-    const live = liveCluster([{ program: nodeOf(chosen) }], sceneOf(chosen), chosen.task.options.workload);
+    const live = liveCluster([{ program: nodeOf(chosen) }], sceneOf(chosen), buttonsOf(chosen.task));
     ({ player } = live);
     if (chosen.time !== undefined) player.setup.moment = chosen.time;
     player.on((/** @type {string} */ what) => { if (what === "trace" && player.isTouched) showInAddress("sandbox", current()); });
