@@ -10,7 +10,7 @@ import { Site } from "../../../examples/launcher/site.js";
 import { device, eventually, newStorage, tokenFor } from "./support.js";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
-const RELEASES = ["1318f107", "27baa1b8", "26a15674", "65d6dce7"];
+const RELEASES = ["1318f107", "27baa1b8", "26a15674", "65d6dce7", "6c7f8265"];
 
 /** Returns the entry of a released client. It gets today's data types, whose encodings have tests of their own. */
 function releasedClient(commit) {

@@ -18,7 +18,7 @@ use crate::release::{packages, previous};
 use crate::style::{format, lint, tidy};
 use crate::tools::toolchain::{MACOS, WASM};
 use crate::tools::{
-    self, CC, CHROMIUM, GIT, GO, NATS, NGINX, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool,
+    self, CC, CHROMIUM, GIT, GO, NATS, NGINX, NODE, NPM, PYTHON, PYTHON_CLIENTS, REDIS_CLI, Tool,
 };
 use crate::tree::WORKSPACE;
 use crate::verify::{museum, proofs};
@@ -48,7 +48,6 @@ const fn tests(name: &'static str, description: &'static str, group: Group) -> S
     }
 }
 
-const REDIS_CLI: Tool = Tool::Debian("redis-cli", "redis-tools");
 const NPM_MODULES: Tool = Tool::NodeModules("npm");
 const WEB_MODULES: Tool = Tool::NodeModules("web");
 const COURSE_TOOLS: &[Tool] = &[

@@ -10,7 +10,7 @@ use crate::ci::QUIPU;
 use crate::ci::rust_tests::cargo_test;
 use crate::command::{run, run_quietly};
 use crate::js::npm;
-use crate::tools::{self, CHROMIUM, NATS};
+use crate::tools::{self, CHROMIUM, NATS, REDIS_CLI};
 
 /// The arguments of `cargo test` for each test that writes a recording when `QUIPU_RECORD` or `QUIPU_RELEASE` is set.
 const TESTS: [&[&str]; 4] = [
@@ -39,7 +39,7 @@ pub(crate) fn release(root: &Path) -> Result<String> {
     .printed;
     let commit = commit.trim();
 
-    tools::ensure(root, &[CHROMIUM, NATS])?;
+    tools::ensure(root, &[CHROMIUM, NATS, REDIS_CLI])?;
     npm::build(root)?;
 
     for test in TESTS {

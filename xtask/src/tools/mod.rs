@@ -69,6 +69,7 @@ pub(crate) const NODE: Tool = Tool::Debian("node", "nodejs");
 pub(crate) const NPM: Tool = Tool::Debian("npm", "npm");
 pub(crate) const PYTHON: Tool = Tool::Debian("python3", "python3");
 pub(crate) const PYTHON_CLIENTS: Tool = Tool::Python("python");
+pub(crate) const REDIS_CLI: Tool = Tool::Debian("redis-cli", "redis-tools");
 
 impl Tool {
     /// True if the tool can be used without installing anything.

@@ -56,7 +56,7 @@ const RELEASED: &str = "xtask/tests/compatibility/released";
 const ACCEPTED: &str = "xtask/tests/compatibility/accepted.txt";
 
 /// New interfaces, each with the version whose release will first record it.
-const FIRST_RELEASES: [(&str, &str); 1] = [("quipu-replica.txt", "0.1.7")];
+const FIRST_RELEASES: [(&str, &str); 0] = [];
 
 const ADVICE: &str = "\
 Programs that worked with the release can break. Keep the old form beside the new one, and mark it as deprecated.
