@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use clap::Args;
+use quipu_harness::text::counted;
 use quipu_study::Mechanism;
 use quipu_study::advise::{Advice, Application, Candidate, Invariant, Search};
 
-use crate::terminal::{Paint, print_line};
+use crate::terminal::{Paint, print_line, print_text};
 
 /// Recommend a mechanism for an application.
 #[derive(Args, Debug)]
@@ -60,6 +61,7 @@ impl AdviseCommand {
         };
         let advice = application.advise();
 
+        self.print_assumptions();
         print_choice(&application, &advice);
         print_costs(&advice);
         if let Some(refutation) = &advice.refutation {
@@ -68,6 +70,32 @@ impl AdviseCommand {
         if let Some(confirmation) = &advice.confirmation {
             print_search(confirmation, application.invariant);
         }
+    }
+
+    /// Prints the load that the advice is for, because most of it comes from defaults.
+    fn print_assumptions(&self) {
+        let fsync = match self.fsync {
+            0 => "no fsync".to_owned(),
+            millis => format!("an fsync of {millis} ms"),
+        };
+        let partition = if self.survive_partition {
+            "Both sides of a partition must be served."
+        } else {
+            "A partition may stop one side."
+        };
+        print_text(format!(
+            "Assumed load: {} that are {} ms apart (round trip), {}, and {fsync}. {} % of the operations are \
+             reads, and {} % go to the hottest counter.",
+            counted(self.replicas, "node"),
+            self.round_trip,
+            counted(self.clients, "client"),
+            self.reads,
+            self.hot_share
+        ));
+        print_text(format!(
+            "Invariant: {}. {partition} `--help` lists the flags that change these assumptions.\n",
+            self.invariant
+        ));
     }
 }
 
@@ -84,32 +112,32 @@ fn print_choice(application: &Application, advice: &Advice) {
 
     match (&advice.choice, &advice.next_best) {
         (Some(choice), _) => {
-            print_line(paint.bold(&format!("Recommended: {}", choice.mechanism.title())));
-            print_line(format!("Predicted: {}.", cost(choice)));
+            print_text(paint.bold(&format!("Recommended: {}", choice.mechanism.title())));
+            print_text(format!("Predicted: {}.", cost(choice)));
             if application.invariant == Invariant::ReadYourWrites && choice.mechanism.is_local() {
-                print_line(
+                print_text(
                     "This requires that a user always uses the same node. The search below shows a user \
                      who does not.",
                 );
             }
         }
         (None, Some(next)) => {
-            print_line(paint.bold(&format!(
+            print_text(paint.bold(&format!(
                 "None: no mechanism keeps `{}` and serves both sides of a partition.",
                 application.invariant
             )));
-            print_line(format!(
+            print_text(format!(
                 "If only the side of the home node must be served: {}. Predicted: {}.",
                 next.mechanism.title(),
                 cost(next)
             ));
         }
         (None, None) => {
-            return print_line(paint.bold("None of the mechanisms keeps this invariant."));
+            return print_text(paint.bold("None of the mechanisms keeps this invariant."));
         }
     }
 
-    print_line(
+    print_text(
         "The model counts waiting for messages, disks and other clients, but no CPU time. Real nodes \
          are slower.",
     );
@@ -118,7 +146,7 @@ fn print_choice(application: &Application, advice: &Advice) {
         .or(advice.next_best)
         .map(|candidate| candidate.mechanism);
     if chosen == Some(Mechanism::Escrow) {
-        print_line(
+        print_text(
             "The cost of escrow: a node can sell only the items that it has rights for. It refuses buyers \
              while other nodes still have items, until rights are transferred.",
         );
@@ -141,9 +169,8 @@ fn format_rounded(number: f64) -> String {
 
 fn print_costs(advice: &Advice) {
     print_line("");
-    print_line(
-        "mechanism            change ms  read ms  operations /s  attempts  invariant  both sides served",
-    );
+    print_line("                   change    read  operations                       both sides");
+    print_line("mechanism              ms      ms  per second  attempts  invariant  served");
 
     for candidate in &advice.candidates {
         let kept = if candidate.keeps_invariant {
@@ -157,7 +184,7 @@ fn print_costs(advice: &Advice) {
             "no"
         };
         print_line(format!(
-            "{:<20} {:>9.1} {:>8.1} {:>14} {:>9.2}  {kept:<9}  {sides}",
+            "{:<16} {:>8.1} {:>7.1} {:>11} {:>9.2}  {kept:<9}  {sides}",
             candidate.mechanism.title(),
             candidate.changes.latency_ms,
             candidate.read_ms,
@@ -171,7 +198,7 @@ fn print_costs(advice: &Advice) {
 fn print_search(search: &Search, invariant: Invariant) {
     print_line("");
     if search.story.is_empty() {
-        print_line(format!(
+        print_text(format!(
             "Searched {}: none of {} schedules with up to {} steps breaks `{invariant}`.",
             search.subject, search.schedules, search.steps
         ));
@@ -179,12 +206,12 @@ fn print_search(search: &Search, invariant: Invariant) {
         return;
     }
 
-    print_line(format!(
+    print_text(format!(
         "Searched {}: `{invariant}` breaks. The shortest such schedule, after {} schedules:",
         search.subject, search.schedules
     ));
     for (number, step) in (1..).zip(&search.story) {
-        print_line(format!("  {number}. {step}"));
+        print_text(format!("  {number}.  {step}"));
     }
 }
 
