@@ -41,11 +41,11 @@ export function readTasks() {
 }
 
 /**
- * Returns the topics that have a lesson, in order.
+ * Returns the lesson of each topic, in order.
  * @returns {import("./types.d.ts").Lesson[]}
  */
 export function readLessons() {
-  return TOPICS.filter(({ name }) => has(name, "lesson.rs")).map(({ name, part, summary }) => {
+  return TOPICS.map(({ name, part, summary }) => {
     const lesson = { part, name, title: readText(name).title, summary };
     return has(name, "task.json") ? lesson : { ...lesson, text: teaching(name), figure: figure(name) };
   });

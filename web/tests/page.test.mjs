@@ -97,7 +97,7 @@ test("the first page leads to each challenge and its limits", () => visit("", as
 test("a lesson shows its measurements", () => visit("lesson/lost-update", async (page) => {
   await page.locator(".lesson:not([aria-busy]), .lesson .problem").first().waitFor();
   assert.deepEqual(await page.locator(".lesson p.problem:not(:empty)").allTextContents(), []);
-  assert.notEqual(await page.locator(".lesson section").count(), 0);
+  assert.match(await page.locator(".lesson").innerText(), /read, add, write: 50 requests a second: [1-9]\d % [^]*atomic add: .* 0 % /);
 }));
 
 test("a task's starter fails, and its solution solves it", () => visit("task/lost-update", async (page) => {

@@ -58,7 +58,6 @@ const ARROWS: &[(&str, &[&str])] = &[
     (
         "quipu-lessons",
         &[
-            "quipu-laws",
             "quipu-crdt",
             "quipu-maelstrom",
             "quipu-node",
@@ -184,7 +183,7 @@ const FORBIDDEN: [(&str, &[&str]); 7] = [
     ),
 ];
 
-/// Workspace crates that only tests may use. The lessons are an exception, because they teach testing.
+/// Workspace crates that only tests may use.
 const TEST_ONLY: [&str; 1] = ["quipu-laws"];
 
 /// Async runtimes. The harness uses threads and channels instead.
@@ -285,9 +284,6 @@ fn every_crate_depends_only_on_what_the_arrows_allow() {
 fn test_only_crates_are_only_dev_dependencies() {
     for (package, dependencies) in manifests() {
         for Dependency { name, is_dev, .. } in dependencies {
-            if (package.as_str(), name.as_str()) == ("quipu-lessons", "quipu-laws") {
-                continue;
-            }
             assert!(
                 is_dev || !TEST_ONLY.contains(&name.as_str()),
                 "only the tests of {package} may depend on {name}"

@@ -18,6 +18,8 @@
 //! | `search` | short executions |
 //! | `runs` | test runs, and the shrinking of one that fails |
 //! | `failure`, `story` | a short failing run, and its sentences |
+//! | `steps`, `culprit` | the steps of that run, and the one at which it goes wrong |
+//! | `trim`, `background` | remove the messages that its story does not need |
 //! | `inputs` | the messages of that run, for the course's figure |
 //! | `replay` | repeats a run, and probes each node's value |
 //! | `error` | the reasons why a run has no verdict |
@@ -30,7 +32,9 @@
 //! | `verdict` | the result, and its text |
 //! | [`challenge`] | the grader of the Gossip Glomers challenges |
 
+mod background;
 pub mod challenge;
+mod culprit;
 mod deadline;
 mod edges;
 mod error;
@@ -46,10 +50,12 @@ pub mod scene;
 mod search;
 mod session;
 mod stage;
+mod steps;
 mod story;
 mod subject;
 mod techniques;
 mod trials;
+mod trim;
 mod updates;
 mod verdict;
 

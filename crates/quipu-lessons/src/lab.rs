@@ -1,29 +1,24 @@
-//! Runs experiments: rates over seeds, shortest failing runs, and the same script with another node.
-
-pub(crate) mod background;
-pub(crate) mod culprit;
-pub(crate) mod steps;
-pub(crate) mod trim;
+//! Runs the experiments of the lessons on many seeds.
 
 use std::fmt;
 use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use quipu_crdt::{AddError, Forgotten, Overflow};
-use quipu_harness::cause::story;
-use quipu_harness::check::Checked;
-use quipu_harness::history::{Options, Plan, Run, SetupError};
-use quipu_harness::report::page::{PageData, RunLabels, diagram_svg};
+use quipu_harness::history::{Options, Plan, SetupError};
 use quipu_harness::run::explore::{Exploration, SeedResult, explore};
-use quipu_harness::run::shrink::{ScriptedRun, shrink};
 use quipu_harness::run::{simulate, world_seed};
+use quipu_harness::text::counted;
+use quipu_harness::workload::is_unavailability;
+use quipu_harness::world::MakeNode;
+use quipu_node::Node;
+use quipu_node::nodes::{BuiltIn, Settings};
 
-use crate::report::Story;
 use crate::stats::Rate;
-use crate::test_node::TestNode;
 
-/// The maximum number of runs for shrinking one failure. It takes a second or two and suffices for every failure in
-/// the lessons.
-const SHRINK_RUNS: u64 = 12_000;
+/// The number of seeds of a measurement, unless the lesson or the user chooses another.
+const SEEDS: u64 = 60;
 
 /// Runs the experiments of the lessons.
 #[derive(Clone, Copy)]
@@ -37,6 +32,83 @@ pub struct Lab<'a> {
 /// early.
 pub type Watch<'a> = dyn Fn(&str, u64, u64) -> ControlFlow<()> + Sync + 'a;
 
+impl<'a> Lab<'a> {
+    /// A lab on `jobs` threads. `seeds` replaces each lesson's own number of seeds.
+    pub fn new(seeds: Option<u64>, jobs: usize, watch: &'a Watch<'a>) -> Self {
+        Self { seeds, jobs, watch }
+    }
+
+    /// Returns a lab that runs this number of seeds, unless the user has chosen one.
+    pub(crate) fn by_default(&self, seeds: u64) -> Self {
+        Self {
+            seeds: self.seeds.or(Some(seeds)),
+            ..*self
+        }
+    }
+
+    /// The number of seeds of each measurement.
+    pub(crate) fn seeds(&self) -> u64 {
+        self.seeds.unwrap_or(SEEDS)
+    }
+
+    /// Tests a node on the seeds from 0 on. Only wrong answers count as failures, because faults can keep a correct
+    /// node from answering.
+    pub(crate) fn test(
+        &self,
+        label: &str,
+        node: &MakeNode,
+        options: &Options,
+    ) -> Result<Tested, LessonError> {
+        let seeds = self.seeds();
+        let failures = AtomicU64::new(0);
+        let run_seed = |seed| {
+            let options = Options {
+                seed,
+                ..options.clone()
+            };
+            let (run, checked) = simulate(&options, &Plan::Random, world_seed(seed), node, false)?;
+            if !checked.kinds.iter().all(|kind| is_unavailability(kind)) {
+                failures.fetch_add(1, Ordering::Relaxed);
+            }
+            Ok::<_, SetupError>(SeedResult::of(&run, checked))
+        };
+        let watch = |so_far: &Exploration| (self.watch)(label, so_far.seeds, seeds);
+
+        let runs = explore(0, seeds, self.jobs, &run_seed, &watch)?;
+        if runs.seeds < seeds {
+            return Err(LessonError::Interrupted);
+        }
+        Ok(Tested {
+            rate: Rate::new(label, failures.into_inner(), seeds),
+            runs,
+        })
+    }
+
+    /// Counts the seeds from 0 on for which `fails` returns true, for experiments that do not test a node.
+    pub(crate) fn count(
+        &self,
+        label: &str,
+        mut fails: impl FnMut(u64) -> Result<bool, LessonError>,
+    ) -> Result<Rate, LessonError> {
+        let seeds = self.seeds();
+        let mut failures = 0;
+        for seed in 0..seeds {
+            failures += u64::from(fails(seed)?);
+            if (self.watch)(label, seed + 1, seeds).is_break() {
+                return Err(LessonError::Interrupted);
+            }
+        }
+        Ok(Rate::new(label, failures, seeds))
+    }
+}
+
+impl Lab<'static> {
+    /// A lab on one thread that reports no progress.
+    pub fn quiet(seeds: Option<u64>) -> Self {
+        Self::new(seeds, 1, &|_, _, _| ControlFlow::Continue(()))
+    }
+}
+
 impl fmt::Debug for Lab<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Lab")
@@ -44,6 +116,68 @@ impl fmt::Debug for Lab<'_> {
             .field("jobs", &self.jobs)
             .finish_non_exhaustive()
     }
+}
+
+/// The results of testing one node on many seeds.
+pub(crate) struct Tested {
+    /// The share of failed tests.
+    pub(crate) rate: Rate,
+    runs: Exploration,
+}
+
+impl Tested {
+    /// True if some test has failed, and every failure is of a kind that `is_expected` accepts.
+    pub(crate) fn fails_only_by(&self, is_expected: impl Fn(&str) -> bool) -> bool {
+        let kinds = &self.runs.kinds;
+        !kinds.is_empty() && kinds.keys().all(|kind| is_expected(kind))
+    }
+
+    /// The mean number of messages between nodes and to stores, for each request of a client.
+    pub(crate) fn messages(&self) -> f64 {
+        self.runs.messages_per_operation()
+    }
+}
+
+/// The usual test of a lesson. It is short, because a learner waits for it, often in an unoptimized build.
+pub(crate) fn short_test() -> Options {
+    Options {
+        node_count: 3,
+        concurrency: 3,
+        rate: 50.0,
+        time_limit: 2,
+        quiet_time: 1.0,
+        ..Options::default()
+    }
+}
+
+/// Describes the load of a test, as the beginning of a sentence.
+pub(crate) fn describe(options: &Options) -> String {
+    format!(
+        "Each test simulates {} with {} requests a second for {}",
+        counted(options.node_count, "node"),
+        options.rate,
+        counted(options.time_limit, "second")
+    )
+}
+
+/// The rule by which the test of a counter fails.
+pub(crate) const WRONG_SUM: &str =
+    "It fails if, in the end, a node does not show the sum of the confirmed adds.";
+
+/// A built-in node with its default settings.
+pub(crate) fn built_in(node: impl Into<BuiltIn>) -> MakeNode {
+    built_in_with(node, Settings::default())
+}
+
+/// A built-in node with other settings.
+pub(crate) fn built_in_with(node: impl Into<BuiltIn>, settings: Settings) -> MakeNode {
+    let node = node.into();
+    Arc::new(move || node.build(&settings))
+}
+
+/// A node that exists only in the lessons.
+pub(crate) fn toy<N: Node + 'static>(make: impl Fn() -> N + Send + Sync + 'static) -> MakeNode {
+    Arc::new(move || Box::new(make()))
 }
 
 /// The reason why the runs of a lesson failed.
@@ -97,174 +231,5 @@ impl From<Forgotten> for LessonError {
 impl From<SetupError> for LessonError {
     fn from(error: SetupError) -> Self {
         Self::Setup(Box::new(error))
-    }
-}
-
-impl<'a> Lab<'a> {
-    /// A lab on `jobs` threads. `seeds` replaces each lesson's own number of seeds. `watch` receives the name of the
-    /// current measurement, the seeds done, and their total.
-    pub fn new(seeds: Option<u64>, jobs: usize, watch: &'a Watch<'a>) -> Self {
-        Self { seeds, jobs, watch }
-    }
-
-    /// The number of seeds to run: the lab's override, or else the lesson's `default`.
-    pub fn seeds(&self, default: u64) -> u64 {
-        self.seeds.unwrap_or(default)
-    }
-
-    /// Measures how often a node fails its test, over the seeds from 0 on.
-    pub(crate) fn explore(
-        &self,
-        node: &TestNode,
-        options: &Options,
-        seeds: u64,
-    ) -> Result<Exploration, LessonError> {
-        let run_seed = |seed| {
-            let options = Options {
-                seed,
-                ..options.clone()
-            };
-            let (run, checked) =
-                simulate(&options, &Plan::Random, world_seed(seed), &node.make, false)?;
-            Ok::<_, SetupError>(SeedResult::of(&run, checked))
-        };
-        let watch = |so_far: &Exploration| (self.watch)(&node.label, so_far.seeds, seeds);
-
-        let exploration = explore(0, seeds, self.jobs, &run_seed, &watch)?;
-        if exploration.seeds < seeds {
-            Err(LessonError::Interrupted)
-        } else {
-            Ok(exploration)
-        }
-    }
-
-    /// Counts the seeds from 0 on for which `happens` returns true, for experiments that do not test a node. After an
-    /// interruption the count is incomplete, and the caller must discard the report.
-    pub(crate) fn measure_rate(
-        &self,
-        label: impl Into<String>,
-        seeds: u64,
-        mut happens: impl FnMut(u64) -> bool,
-    ) -> Rate {
-        let label = label.into();
-        let mut hits = 0;
-        for seed in 0..seeds {
-            hits += u64::from(happens(seed));
-            if (self.watch)(&label, seed + 1, seeds).is_break() {
-                break;
-            }
-        }
-        Rate::new(label, hits, seeds)
-    }
-
-    /// The shortest failing run, found by shrinking the run of a seed. None if the seed does not fail. An
-    /// interruption is not an error here: it returns the shortest run found so far.
-    pub(crate) fn shortest(
-        &self,
-        node: &TestNode,
-        options: &Options,
-        seed: u64,
-    ) -> Result<Option<ScriptedRun>, LessonError> {
-        let options = Options {
-            seed,
-            ..options.clone()
-        };
-        let (run, checked) =
-            simulate(&options, &Plan::Random, world_seed(seed), &node.make, false)?;
-        let Some(kind) = checked.kinds.first().copied() else {
-            return Ok(None);
-        };
-
-        let failing = ScriptedRun {
-            options,
-            script: run.script(),
-            world_seed: world_seed(seed),
-            kind,
-        };
-        let label = format!("{}: shrinking", node.label);
-        let (shortest, _) = shrink(failing, &node.make, SHRINK_RUNS, &mut |_, effort| {
-            (self.watch)(&label, effort.runs, SHRINK_RUNS)
-        });
-        Ok(Some(shortest))
-    }
-}
-
-impl Lab<'static> {
-    /// A lab on one thread that reports no progress.
-    pub fn quiet(seeds: Option<u64>) -> Self {
-        Self {
-            seeds,
-            jobs: 1,
-            watch: &|_, _, _| ControlFlow::Continue(()),
-        }
-    }
-}
-
-/// Runs a script with a node. Returns the run as a story without irrelevant messages, and the results of the checks.
-pub(crate) fn replay(
-    node: &TestNode,
-    schedule: &ScriptedRun,
-    title: &str,
-) -> Result<(Story, Checked), LessonError> {
-    let plan = Plan::Script(schedule.script.clone());
-    let (mut run, checked) = simulate(
-        &schedule.options,
-        &plan,
-        schedule.world_seed,
-        &node.make,
-        true,
-    )?;
-
-    let left_out = trim::trim(&mut run, node.repeats_messages);
-    let mut story = story_of(&node.label, &schedule.options, &run, &checked, title, None);
-    if left_out > 0 {
-        let why = if node.repeats_messages {
-            ", or that repeat a message"
-        } else {
-            ""
-        };
-        story.lines.push(format!(
-            "(Left out: {left_out} messages between nodes before the first request{why}.)"
-        ));
-    }
-    Ok((story, checked))
-}
-
-/// A traced run as sentences and as a picture. `wrong` is an error that the harness's checks do not cover: the index of
-/// an operation in the history, and the reason.
-pub(crate) fn story_of(
-    label: &str,
-    options: &Options,
-    run: &Run,
-    checked: &Checked,
-    title: &str,
-    wrong: Option<(usize, String)>,
-) -> Story {
-    let sentences = story::narrate(run, checked);
-    let labels = RunLabels {
-        node: label,
-        command: "",
-        is_virtual: true,
-        files: &[],
-    };
-    let mut data = PageData::from_run(options, labels, run, checked, &sentences);
-    // Times in the picture start at the first request.
-    data.began = data
-        .operations
-        .first()
-        .map_or(data.began, |operation| operation.invoked);
-
-    let mut lines = story::lines(&sentences);
-    if let Some((operation, why)) = wrong {
-        // Replace the checker's verdict, which says that it found nothing.
-        lines.pop();
-        lines.push(format!("{}: {why}.", Story::CONCLUSION));
-        data.operations[operation].wrong = Some(why);
-    }
-
-    Story {
-        title: title.to_owned(),
-        lines,
-        picture: diagram_svg(&data),
     }
 }

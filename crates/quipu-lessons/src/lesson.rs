@@ -1,71 +1,111 @@
-//! The table of lessons: the measurements that follow a topic's text.
+//! The lessons: the measurements that follow each topic's text.
+//!
+//! A lesson is the function `run` in the file `lesson.rs` of its topic.
 
 use crate::lab::{Lab, LessonError};
+use crate::outline::Topic;
 use crate::report::Report;
-use crate::{lessons, outline};
 
-/// The measurements of a topic.
-#[derive(Clone, Copy, Debug)]
-pub struct Lesson {
-    /// A permanent number, for the command line and the names of pages. The order is that of the [`outline`].
-    pub number: usize,
-    /// The name of its topic.
-    pub name: &'static str,
-    /// The name of the files that `quipu learn --exercise` writes, without the extension.
-    pub file_stem: &'static str,
-    run: fn(&Lab<'_>) -> Result<Report, LessonError>,
-}
+#[path = "../topics/amnesia/lesson.rs"]
+mod amnesia;
+#[path = "../topics/cart/lesson.rs"]
+mod cart;
+#[path = "../topics/chain/lesson.rs"]
+mod chain;
+#[path = "../topics/compare-and-swap/lesson.rs"]
+mod compare_and_swap;
+#[path = "../topics/fences/lesson.rs"]
+mod fences;
+#[path = "../topics/fixed-point/lesson.rs"]
+mod fixed_point;
+#[path = "../topics/g-counter/lesson.rs"]
+mod g_counter;
+#[path = "../topics/gossip/lesson.rs"]
+mod gossip;
+#[path = "../topics/half-merged/lesson.rs"]
+mod half_merged;
+#[path = "../topics/implement/lesson.rs"]
+mod implement;
+#[path = "../topics/key-per-node/lesson.rs"]
+mod key_per_node;
+#[path = "../topics/laws/lesson.rs"]
+mod laws;
+#[path = "../topics/linearizability/lesson.rs"]
+mod linearizability;
+#[path = "../topics/local-reads/lesson.rs"]
+mod local_reads;
+#[path = "../topics/locks/lesson.rs"]
+mod locks;
+#[path = "../topics/logs/lesson.rs"]
+mod logs;
+#[path = "../topics/lost-update/lesson.rs"]
+mod lost_update;
+#[path = "../topics/maximum/lesson.rs"]
+mod maximum;
+#[path = "../topics/mv-register/lesson.rs"]
+mod mv_register;
+#[path = "../topics/official/lesson.rs"]
+mod official;
+#[path = "../topics/or-set/lesson.rs"]
+mod or_set;
+#[path = "../topics/pn-counter/lesson.rs"]
+mod pn_counter;
+#[path = "../topics/read-your-writes/lesson.rs"]
+mod read_your_writes;
+#[path = "../topics/retries/lesson.rs"]
+mod retries;
+#[path = "../topics/shared-integer/lesson.rs"]
+mod shared_integer;
+#[path = "../topics/stale-reads/lesson.rs"]
+mod stale_reads;
+#[path = "../topics/stock/lesson.rs"]
+mod stock;
+#[path = "../topics/text/lesson.rs"]
+mod text;
+#[path = "../topics/tick-only/lesson.rs"]
+mod tick_only;
+#[path = "../topics/total-views/lesson.rs"]
+mod total_views;
+#[path = "../topics/transactions/lesson.rs"]
+mod transactions;
+#[path = "../topics/unique-viewers/lesson.rs"]
+mod unique_viewers;
 
-impl Lesson {
-    /// Runs the experiments and returns the report.
-    pub fn run(&self, lab: &Lab<'_>) -> Result<Report, LessonError> {
-        (self.run)(lab)
+/// Runs the lesson of a topic.
+pub fn measure(topic: &Topic, lab: &Lab<'_>) -> Result<Report, LessonError> {
+    match topic.name.as_str() {
+        "lost-update" => lost_update::run(lab),
+        "stale-reads" => stale_reads::run(lab),
+        "compare-and-swap" => compare_and_swap::run(lab),
+        "fences" => fences::run(lab),
+        "chain" => chain::run(lab),
+        "key-per-node" => key_per_node::run(lab),
+        "maximum" => maximum::run(lab),
+        "g-counter" => g_counter::run(lab),
+        "implement" => implement::run(lab),
+        "laws" => laws::run(lab),
+        "pn-counter" => pn_counter::run(lab),
+        "gossip" => gossip::run(lab),
+        "retries" => retries::run(lab),
+        "official" => official::run(lab),
+        "or-set" => or_set::run(lab),
+        "mv-register" => mv_register::run(lab),
+        "text" => text::run(lab),
+        "cart" => cart::run(lab),
+        "amnesia" => amnesia::run(lab),
+        "read-your-writes" => read_your_writes::run(lab),
+        "unique-viewers" => unique_viewers::run(lab),
+        "total-views" => total_views::run(lab),
+        "stock" => stock::run(lab),
+        "locks" => locks::run(lab),
+        "linearizability" => linearizability::run(lab),
+        "transactions" => transactions::run(lab),
+        "logs" => logs::run(lab),
+        "local-reads" => local_reads::run(lab),
+        "shared-integer" => shared_integer::run(lab),
+        "tick-only" => tick_only::run(lab),
+        "half-merged" => half_merged::run(lab),
+        "fixed-point" => fixed_point::run(lab),
+        other => unreachable!("the topic `{other}` of the outline has no lesson"),
     }
-}
-
-/// Finds a lesson by its number, or by a name of its topic.
-pub fn find(name_or_number: &str) -> Option<&'static Lesson> {
-    let number = name_or_number.parse::<usize>().ok();
-    let name = outline::find(name_or_number).map(|topic| topic.name.as_str());
-    LESSONS
-        .iter()
-        .find(|lesson| Some(lesson.name) == name || Some(lesson.number) == number)
-}
-
-macro_rules! table {
-    ($($number:literal $name:literal $module:ident $file_stem:literal;)*) => {
-        /// All lessons, by number.
-        pub const LESSONS: &[Lesson] = &[$(
-            Lesson { number: $number, name: $name, file_stem: $file_stem, run: lessons::$module::run }
-        ),*];
-    };
-}
-
-table! {
-    1 "lost-update" lost_update "store_counter";
-    2 "stale-reads" stale_reads "store_counter";
-    3 "compare-and-swap" compare_and_swap "store_counter";
-    4 "fences" fences "store_counter";
-    5 "chain" chain "store_counter";
-    6 "key-per-node" key_per_node "store_counter";
-    7 "g-counter" g_counter "peer_counter";
-    8 "maximum" maximum "peer_counter";
-    9 "laws" laws "peer_counter";
-    10 "pn-counter" pn_counter "peer_counter";
-    11 "gossip" gossip "peer_counter";
-    12 "retries" retries "store_counter";
-    13 "fixed-point" fixed_point "peer_counter";
-    14 "official" official "peer_counter";
-    15 "or-set" or_set "set";
-    16 "mv-register" mv_register "register";
-    17 "text" text "text";
-    18 "cart" cart "cart";
-    19 "amnesia" amnesia "set";
-    20 "read-your-writes" read_your_writes "peer_counter";
-    21 "unique-viewers" unique_viewers "set";
-    22 "total-views" total_views "peer_counter";
-    23 "stock" stock "stock";
-    24 "linearizability" linearizability "store_registers";
-    25 "transactions" transactions "store_transactions";
-    26 "logs" logs "store_logs";
 }

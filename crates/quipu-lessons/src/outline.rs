@@ -1,7 +1,7 @@
 //! The parts and topics of the course, from `topics/outline.json`. The browser reads the same file.
 //!
-//! A *topic* is a directory of `topics/`. Its text teaches one idea. It also has a *task*, in which the learner writes
-//! a node, a *lesson*, which measures built-in nodes, or both.
+//! A *topic* is a directory of `topics/`. Its text teaches one idea, and its *lesson* measures how often the mistake
+//! and the fix of that text fail. Most topics also have a *task*, in which the learner repairs a node.
 
 use std::sync::LazyLock;
 
@@ -18,11 +18,17 @@ pub struct Part {
 
 /// A topic of the course.
 #[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Topic {
     /// The name of its directory, on the command line and in addresses.
     pub name: String,
     /// A summary in one line.
     pub summary: String,
+    /// A second name on the command line, and the prefix of its page. It does not follow the order of the outline, and
+    /// new topics get none.
+    pub number: Option<usize>,
+    /// The name of the files that `quipu learn --exercise` writes, if it is not that of the exercise.
+    file_stem: Option<String>,
     /// The name of its task in earlier releases, which keeps working.
     formerly: Option<String>,
     /// The task or challenge that practises it, if it has no task of its own.
@@ -38,6 +44,16 @@ impl Topic {
     /// True if it has a task of its own.
     pub const fn has_task(&self) -> bool {
         self.exercise.is_none()
+    }
+
+    /// Returns the name of the files that `quipu learn --exercise` writes, without the extension.
+    pub fn file_stem(&self) -> &str {
+        self.file_stem.as_deref().unwrap_or(self.exercise())
+    }
+
+    /// Returns the topic that follows it in the outline.
+    pub fn next(&self) -> Option<&'static Self> {
+        topics().skip_while(|topic| topic.name != self.name).nth(1)
     }
 }
 
@@ -58,4 +74,9 @@ pub fn topics() -> impl Iterator<Item = &'static Topic> {
 /// Finds a topic by its name or its former name.
 pub fn find(name: &str) -> Option<&'static Topic> {
     topics().find(|topic| topic.name == name || topic.formerly.as_deref() == Some(name))
+}
+
+/// Finds a topic by its number.
+pub fn numbered(number: usize) -> Option<&'static Topic> {
+    topics().find(|topic| topic.number == Some(number))
 }

@@ -3,9 +3,9 @@
 use quipu_harness::history::Challenge;
 
 use crate::outline::{self, Topic};
-use crate::report::{Block, Claim, Extension, Report, Story};
-use crate::stats::Table;
-use crate::task::{Exercise, Text, replace_links};
+use crate::report::{Claim, Extension, Report};
+use crate::stats::Rate;
+use crate::task::{Exercise, Text, replace_links, split_step};
 
 /// The outline and the challenges, at most `width` columns wide. `is_done` selects the names that get a mark.
 pub fn index(
@@ -37,7 +37,7 @@ pub fn index(
         lines.push(String::new());
     }
 
-    lines.push(bold("Gossip Glomers"));
+    lines.push(bold("Gossip Glomers challenges"));
     for challenge in Challenge::all() {
         lines.extend(row(&challenge.to_string(), "", challenge.title()));
     }
@@ -60,13 +60,12 @@ pub fn with_commands(text: &str, quipu: &str) -> String {
     })
 }
 
-/// The lines that follow a topic's teaching: its lesson's report, if it has one, and its exercise.
+/// The lines that follow a topic's teaching: the report of its lesson, and the next step.
 ///
-/// They are wrapped to `width` columns. Words, headings, table cells, the numbers of a rate and lines of code are never
-/// broken, and may be longer. `bold` is applied to headings. `quipu` is the command that starts this program.
+/// They are wrapped to `width` columns. `bold` is applied to headings. `quipu` is the command that starts this program.
 pub fn report(
     topic: &Topic,
-    report: Option<&Report>,
+    report: &Report,
     width: usize,
     bold: &dyn Fn(&str) -> String,
     quipu: &str,
@@ -77,32 +76,8 @@ pub fn report(
         bold,
         quipu,
     };
-
-    let Some(report) = report else {
-        page.exercise(topic, None);
-        return page.lines;
-    };
-
-    page.heading("The failure");
-    if let Some(setup) = &report.setup {
-        page.paragraph(setup);
-    }
-    page.blocks(&report.failure);
-    page.heading("The fix");
-    page.blocks(&report.fix);
-    page.exercise(topic, report.extension.as_ref());
-
-    page.heading("Interview questions");
-    for question in &report.questions {
-        page.paragraph(&format!("Q: {}", question.ask));
-        page.paragraph(&format!("A: {}", question.answer));
-    }
-
-    page.heading("Checked claims");
-    report
-        .claims
-        .iter()
-        .for_each(|one| page.push_wrapped(if one.holds { SHOWN } else { NOT_SHOWN }, &one.text));
+    page.measurements(report);
+    page.next_step(topic, report.extension);
     page.lines
 }
 
@@ -129,12 +104,22 @@ pub fn markdown(text: &str, width: usize, bold: &dyn Fn(&str) -> String) -> Vec<
                 for (position, item) in format!("\n{block}").split("\n- ").enumerate() {
                     if !item.is_empty() {
                         let bullet = if position == 0 { "" } else { "- " };
-                        lines.extend(wrapped(bullet, &without_emphasis(item), width, ""));
+                        lines.extend(item_lines(bullet, &without_emphasis(item), width));
                     }
                 }
             }
             lines.push(String::new());
         }
+    }
+    lines
+}
+
+/// Wraps a paragraph or an item of a list. The values that end a step of an example keep a line of their own.
+fn item_lines(bullet: &str, item: &str, width: usize) -> Vec<String> {
+    let (sentences, values) = split_step(item);
+    let mut lines = wrapped(bullet, sentences, width, "");
+    if let Some(values) = values {
+        lines.extend(wrapped("  ", &format!("({values})"), width, ""));
     }
     lines
 }
@@ -149,19 +134,12 @@ fn without_emphasis(text: &str) -> String {
     text.chars().filter(is_kept).collect()
 }
 
-/// Formats a claim, after a label that says whether the run confirms it.
-pub fn claim(claim: &Claim) -> String {
-    format!(
-        "{}{}",
-        if claim.holds { SHOWN } else { NOT_SHOWN },
-        claim.text
-    )
-    .trim_start()
-    .to_owned()
+/// Formats a claim that the run does not confirm.
+pub fn unconfirmed(claim: &Claim) -> String {
+    format!("{NOT_SHOWN}{}", claim.text)
 }
 
-const SHOWN: &str = "  shown      ";
-const NOT_SHOWN: &str = "  NOT SHOWN  ";
+const NOT_SHOWN: &str = "NOT SHOWN  ";
 
 /// Wraps `text` to `width` columns. The first line starts with `prefix`, and the others are indented by its length, but
 /// by at most half the width. All lines but the last end with `continuation`.
@@ -171,7 +149,7 @@ pub(crate) fn wrapped(prefix: &str, text: &str, width: usize, continuation: &str
     let mut lines = Vec::new();
     let mut line = prefix.to_owned();
     let mut is_empty = true;
-    for word in text.split_whitespace() {
+    for word in unbreakable_parts(text, width.saturating_sub(indent)) {
         let length = line.chars().count() + 1 + word.chars().count() + continuation.chars().count();
         if !is_empty && length > width {
             lines.push(std::mem::replace(&mut line, " ".repeat(indent)) + continuation);
@@ -180,33 +158,28 @@ pub(crate) fn wrapped(prefix: &str, text: &str, width: usize, continuation: &str
         if !is_empty {
             line.push(' ');
         }
-        line.push_str(word);
+        line.push_str(&word);
         is_empty = false;
     }
     lines.push(line);
     lines
 }
 
-/// Returns the length in bytes of a story line's prefix: its number, and its time if it has one.
-fn prefix_len(line: &str) -> usize {
-    let digits = |text: &str| {
-        let text = text.trim_start();
-        text.len()
-            - text
-                .trim_start_matches(|ch: char| ch.is_ascii_digit() || ch == '.')
-                .len()
-    };
-    let blanks = |text: &str| text.len() - text.trim_start().len();
-
-    let mut end = blanks(line) + digits(line);
-    if end > blanks(line) {
-        let time = &line[end..];
-        let time_end = blanks(time) + digits(time);
-        if time[time_end..].starts_with(" ms ") {
-            end += time_end + " ms ".len();
+/// Splits a text into words. A percent sign stays with its number, and code stays whole if it fits into `width` columns.
+fn unbreakable_parts(text: &str, width: usize) -> Vec<String> {
+    let mut parts: Vec<String> = Vec::new();
+    let mut is_code = false;
+    for word in text.split_whitespace() {
+        let fits = |part: &str| part.chars().count() + 1 + word.chars().count() <= width;
+        match parts.last_mut() {
+            Some(part) if (is_code || word.starts_with('%')) && fits(part) => {
+                part.extend([" ", word]);
+            }
+            _ => parts.push(word.to_owned()),
         }
+        is_code ^= word.matches('`').count() % 2 == 1;
     }
-    end + blanks(&line[end..])
+    parts
 }
 
 /// A report's lines under construction. The other fields are the arguments of [`report`].
@@ -218,142 +191,113 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    fn line(&mut self, text: &str) {
-        self.lines.push(text.to_owned());
+    fn measurements(&mut self, report: &Report) {
+        self.heading("How often it fails");
+        self.paragraph(&report.setup);
+        self.rates(&report.rates);
+
+        if report.is_confirmed() {
+            report.conclusion.iter().for_each(|it| self.paragraph(it));
+            return;
+        }
+
+        // The conclusion rests on the claims, so it is left out.
+        self.paragraph(
+            "These runs do not confirm all that the lesson expects. A failure can be too rare for a few seeds, so try \
+             more with `--seeds`.",
+        );
+        for claim in report.unconfirmed() {
+            self.lines
+                .extend(wrapped(NOT_SHOWN, &claim.text, self.width, ""));
+        }
+        self.blank_line();
+    }
+
+    /// Appends the rates in columns. If those do not fit, each rate's numbers go below its label.
+    fn rates(&mut self, rates: &[Rate]) {
+        let longest = |length: fn(&Rate) -> usize| rates.iter().map(length).max().unwrap_or(0);
+        let label_width = longest(|rate| rate.what.chars().count());
+        let hits_width = longest(|rate| rate.hits.to_string().len());
+        let numbers = |rate: &Rate| {
+            let Rate { hits, trials, .. } = rate;
+            format!("{:>5}  ({hits:>hits_width$} of {trials})", rate.percent())
+        };
+
+        let rows: Vec<_> = rates
+            .iter()
+            .map(|rate| format!("  {:label_width$}  {}", rate.what, numbers(rate)))
+            .collect();
+        if rows.iter().all(|row| row.chars().count() <= self.width) {
+            self.lines
+                .push(format!("  {:label_width$}  failed tests", ""));
+            self.lines.extend(rows);
+        } else {
+            for rate in rates {
+                self.lines.extend(wrapped("  ", &rate.what, self.width, ""));
+                self.lines.push(format!("      {}", numbers(rate)));
+            }
+        }
+        self.blank_line();
+    }
+
+    fn next_step(&mut self, topic: &Topic, extension: Option<Extension>) {
+        self.heading("Next step");
+        if let Some(exercise) = Exercise::find(topic.exercise()) {
+            let invitation = if topic.has_task() {
+                "Repair the broken node yourself".to_owned()
+            } else {
+                format!("Practise with {}, “{}”", exercise.label(), exercise.title())
+            };
+            self.paragraph(&format!(
+                "{invitation}. `--lang` also takes `go`, `rust` and `js`."
+            ));
+
+            let directory = format!("{}-python", exercise.id());
+            self.command(&format!("new {} --lang python {directory}", exercise.id()));
+            self.command(&format!("check {directory}"));
+            self.blank_line();
+
+            if let Some(Extension { task, test_args }) = extension {
+                self.paragraph(&format!("Then go further. {task}"));
+                self.command(&format!(
+                    "test --bin {directory}/runtime/main.py {test_args}"
+                ));
+                self.blank_line();
+            }
+        }
+
+        if let Some(next) = topic.next() {
+            let title = Text::of_topic(&next.name).title();
+            self.paragraph(&format!("The next topic is “{title}”:"));
+            self.command(&format!("learn {}", next.name));
+        } else {
+            self.paragraph("This was the last topic. The Gossip Glomers challenges are next:");
+            self.command("new 1 --lang python");
+        }
     }
 
     fn heading(&mut self, text: &str) {
         self.lines.push((self.bold)(text));
-        self.line("");
+        self.blank_line();
     }
 
-    /// Appends wrapped text after `prefix`. Commands in the text get the actual name of this program.
-    fn push_wrapped(&mut self, prefix: &str, text: &str) {
-        let text = text.replace("`quipu ", &format!("`{} ", self.quipu));
-        self.lines.extend(wrapped(prefix, &text, self.width, ""));
-    }
-
+    /// Appends wrapped text. Commands in the text get the actual name of this program.
     fn paragraph(&mut self, text: &str) {
-        self.push_wrapped("", text);
-        self.line("");
+        let text = text.replace("`quipu ", &format!("`{} ", self.quipu));
+        self.lines.extend(wrapped("", &text, self.width, ""));
+        self.blank_line();
     }
 
     /// Appends `quipu` with these arguments. Wrapped lines end with a backslash, so that the command can still be
     /// copied.
     fn command(&mut self, arguments: &str) {
-        let lines = wrapped(
-            "    ",
-            &format!("{} {arguments}", self.quipu),
-            self.width,
-            " \\",
-        );
-        self.lines.extend(lines);
+        let command = format!("{} {arguments}", self.quipu);
+        self.lines
+            .extend(wrapped("    ", &command, self.width, " \\"));
     }
 
-    fn exercise(&mut self, topic: &Topic, extension: Option<&Extension>) {
-        self.heading("Exercise");
-        if let Some(exercise) = Exercise::find(topic.exercise()) {
-            let (label, title) = (exercise.label(), exercise.title());
-            self.paragraph(&format!(
-                "Solve {label} ({title}), with `--lang go`, `rust`, `python` or `js`:"
-            ));
-            self.command(&format!("new {} --lang python DIR", exercise.id()));
-            self.command("check DIR");
-            self.line("");
-        }
-        if let Some(extension) = extension {
-            self.paragraph(&format!("Then go further. {}", extension.task));
-            self.command(&format!(
-                "test --bin DIR/runtime/main.py {}",
-                extension.test_args
-            ));
-            self.line("");
-        }
-    }
-
-    fn blocks(&mut self, blocks: &[Block]) {
-        for block in blocks {
-            match block {
-                Block::Text(text) => self.paragraph(text),
-                Block::Rate(rate) => {
-                    let line = format!("  {rate}");
-                    if line.chars().count() <= self.width {
-                        self.line(&line);
-                    } else {
-                        self.push_wrapped("  ", &format!("{}:", rate.what));
-                        self.line(&format!("      {}", rate.stats()));
-                    }
-                    self.line("");
-                }
-                Block::Table(table) => self.table(table),
-                Block::Story(story) => self.story(story),
-                Block::Command(command) => {
-                    self.command(command.strip_prefix("quipu ").unwrap_or(command));
-                    self.line("");
-                }
-                Block::Code(code) => {
-                    code.lines()
-                        .for_each(|line| self.line(&format!("    {line}")));
-                    self.line("");
-                }
-            }
-        }
-    }
-
-    /// Appends a table. A table that is too wide is written row by row, with one cell per line.
-    fn table(&mut self, table: &Table) {
-        let widths: Vec<usize> = (0..table.head.len())
-            .map(|column| {
-                let cells = table
-                    .rows
-                    .iter()
-                    .chain([&table.head])
-                    .map(|row| row[column].chars().count());
-                cells.max().unwrap_or(0)
-            })
-            .collect();
-
-        if widths.iter().map(|width| width + 2).sum::<usize>() <= self.width {
-            for row in std::iter::once(&table.head).chain(&table.rows) {
-                let cells = row
-                    .iter()
-                    .zip(&widths)
-                    .map(|(cell, width)| format!("{cell:<width$}"));
-                let line = cells.collect::<Vec<_>>().join("  ");
-                self.line(&format!("  {}", line.trim_end()));
-            }
-        } else {
-            let longest = table.head[1..]
-                .iter()
-                .map(|name| name.chars().count())
-                .max()
-                .unwrap_or(0);
-            for row in &table.rows {
-                self.line(&format!("  {}", row[0]));
-                for (name, cell) in table.head.iter().zip(row).skip(1) {
-                    let line = format!("      {name:<longest$}  {cell}");
-                    if line.chars().count() <= self.width {
-                        self.line(&line);
-                    } else {
-                        self.line(&format!("      {name}"));
-                        self.line(&format!("        {cell}"));
-                    }
-                }
-            }
-        }
-        self.line("");
-    }
-
-    fn story(&mut self, story: &Story) {
-        for line in wrapped("  ", &story.title, self.width, "") {
-            let bold = (self.bold)(line.trim_start());
-            self.line(&format!("  {bold}"));
-        }
-        for line in &story.lines {
-            let (prefix, text) = line.split_at(prefix_len(line));
-            self.push_wrapped(&format!("  {prefix}"), text);
-        }
-        self.line("");
+    fn blank_line(&mut self) {
+        self.lines.push(String::new());
     }
 }
 
@@ -362,20 +306,42 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrapped_story_line_is_indented_past_its_prefix() {
-        let line = "  3.     12.345 ms  n0 asks seq-kv: read total; the answer is 5";
-        let (prefix, text) = line.split_at(prefix_len(line));
-        let wrapped = wrapped(prefix, text, 50, "");
+    fn a_report_fits_every_width_and_keeps_its_numbers() {
+        let topic = outline::find("amnesia").unwrap();
+        let rate = Rate::new("a label that is longer than the narrowest terminal", 7, 60);
+        let measured = Report::new("The setup.").fails(&rate);
+        for width in 40..=80 {
+            let lines = report(topic, &measured, width, &str::to_owned, "cargo quipu");
+            assert!(lines.iter().all(|line| line.chars().count() <= width));
+            assert!(lines.iter().any(|line| line.ends_with("12 %  (7 of 60)")));
+        }
+    }
+
+    #[test]
+    fn an_unconfirmed_claim_replaces_the_conclusion() {
+        let topic = outline::find("amnesia").unwrap();
+        for hits in [0, 1] {
+            let measured = Report::new("The setup.")
+                .fails(&Rate::new("the mistake", hits, 1))
+                .conclude("It is a mistake.");
+            let text = report(topic, &measured, 80, &str::to_owned, "quipu").join("\n");
+            assert_eq!(
+                text.contains("NOT SHOWN  at least one test fails"),
+                hits == 0
+            );
+            assert_eq!(text.contains("It is a mistake."), hits == 1);
+        }
+    }
+
+    #[test]
+    fn code_and_percentages_are_not_broken() {
         assert_eq!(
-            wrapped,
-            [
-                "  3.     12.345 ms  n0 asks seq-kv: read total;",
-                "                    the answer is 5"
-            ]
+            wrapped("", "run `quipu learn` for 25 % more", 17, ""),
+            ["run `quipu learn`", "for 25 % more"]
         );
         assert_eq!(
-            ["Result: it is wrong.", "  1. c0 asks n0"].map(prefix_len),
-            [0, 5]
+            wrapped("", "or run `quipu learn` 25 %", 16, ""),
+            ["or run", "`quipu learn`", "25 %"]
         );
     }
 

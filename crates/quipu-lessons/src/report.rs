@@ -1,71 +1,26 @@
-//! The report of a lesson, with its fixed order of parts.
+//! The result of a lesson: a few failure rates, and the claims that they must confirm.
 
-use crate::stats::{Rate, Table};
+use crate::stats::Rate;
 
-/// The result of a lesson: text and measurements. [`crate::plain`] and [`crate::site`] format it.
+/// The measurements that follow a topic's text. [`crate::plain`] and [`crate::site`] format them.
+///
+/// A report tells no story of its own. It measures the mistake and the fix of the text's example, under their names
+/// there.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// The setup of the experiments, where the topic's text and the blocks leave it open.
-    pub setup: Option<String>,
-    /// The failure: its rate and the shortest story.
-    pub failure: Vec<Block>,
-    /// The fix: the results of the correct node on the same seeds and the same schedule.
-    pub fix: Vec<Block>,
-    /// A further step after the lesson's exercise, if no task covers its subject.
-    pub extension: Option<Extension>,
-    /// Interview questions.
-    pub questions: Vec<Question>,
-    /// The claims that the text makes about the measurements, each with whether this run confirms it.
+    /// The experiment, and the rule by which it fails.
+    pub setup: String,
+    /// The failure rates, the mistake first.
+    pub rates: Vec<Rate>,
+    /// The meaning of the rates, or the cost of the fix.
+    pub conclusion: Option<String>,
+    /// All that the report claims about the measurements. Only unconfirmed claims are shown.
     pub claims: Vec<Claim>,
+    /// A further step after the topic's exercise, if no task covers its subject.
+    pub extension: Option<Extension>,
 }
 
-/// One piece of a report.
-#[derive(Clone, Debug)]
-pub enum Block {
-    /// A paragraph; `code` stands between backticks.
-    Text(String),
-    /// A measured rate.
-    Rate(Rate),
-    /// A table.
-    Table(Table),
-    /// A short run as a story, with its picture.
-    Story(Story),
-    /// The command line that measures the same.
-    Command(String),
-    /// A few lines of code.
-    Code(String),
-}
-
-/// A short run: its sentences and its space-time diagram.
-#[derive(Clone, Debug)]
-pub struct Story {
-    /// The title.
-    pub title: String,
-    /// Its sentences, numbered.
-    pub lines: Vec<String>,
-    /// Its space-time diagram, a standalone SVG.
-    pub picture: Option<String>,
-}
-
-/// An optional further exercise that builds on the lesson's own, and the command that tests it.
-#[derive(Clone, Debug)]
-pub struct Extension {
-    /// The task.
-    pub task: String,
-    /// Options of `quipu test` that test the program, except `--bin`.
-    pub test_args: &'static str,
-}
-
-/// A question and its answer, which contains a number from a run.
-#[derive(Clone, Debug)]
-pub struct Question {
-    /// The question.
-    pub ask: String,
-    /// The answer.
-    pub answer: String,
-}
-
-/// A claim of the text about the measurements.
+/// A claim about the measurements.
 #[derive(Clone, Debug)]
 pub struct Claim {
     /// The claim in one sentence.
@@ -74,47 +29,67 @@ pub struct Claim {
     pub holds: bool,
 }
 
-impl Story {
-    /// The first word of the line that states the outcome of a story.
-    pub(crate) const CONCLUSION: &str = "Result";
+/// An optional further exercise that builds on the topic's own, and the command that tests it.
+#[derive(Clone, Copy, Debug)]
+pub struct Extension {
+    /// The task.
+    pub task: &'static str,
+    /// Options of `quipu test` that test the program, except `--bin`.
+    pub test_args: &'static str,
 }
 
-impl Claim {
-    /// A claim and whether it holds.
-    pub fn new(text: impl Into<String>, holds: bool) -> Self {
+impl Report {
+    pub(crate) fn new(setup: impl Into<String>) -> Self {
         Self {
-            text: text.into(),
-            holds,
+            setup: setup.into(),
+            rates: Vec::new(),
+            conclusion: None,
+            claims: Vec::new(),
+            extension: None,
         }
     }
 
-    /// Claims that an event happened at least once.
-    pub fn happens(rate: &Rate) -> Self {
-        Self::new(format!("{}: at least one", rate.what), rate.hits > 0)
+    /// Adds a rate, and claims that it is above zero.
+    pub(crate) fn fails(self, rate: &Rate) -> Self {
+        let claim = format!("at least one test fails with “{}”", rate.what);
+        self.rate(rate).claim(claim, rate.hits > 0)
     }
 
-    /// Claims that an event never happened although it could have.
-    pub fn never(rate: &Rate) -> Self {
-        Self::new(
-            format!("{}: none", rate.what),
-            rate.hits == 0 && rate.trials > 0,
-        )
+    /// Adds a rate, and claims that it is zero.
+    pub(crate) fn passes(self, rate: &Rate) -> Self {
+        let claim = format!("no test fails with “{}”", rate.what);
+        self.rate(rate).claim(claim, rate.hits == 0)
     }
-}
 
-impl Question {
-    /// A question and its answer.
-    pub fn new(ask: impl Into<String>, answer: impl Into<String>) -> Self {
-        Self {
-            ask: ask.into(),
-            answer: answer.into(),
-        }
+    /// Adds a rate without a claim.
+    pub(crate) fn rate(mut self, rate: &Rate) -> Self {
+        self.rates.push(rate.clone());
+        self
     }
-}
 
-impl Block {
-    /// A paragraph.
-    pub fn text(text: impl Into<String>) -> Self {
-        Self::Text(text.into())
+    pub(crate) fn claim(mut self, text: impl Into<String>, holds: bool) -> Self {
+        let text = text.into();
+        self.claims.push(Claim { text, holds });
+        self
+    }
+
+    pub(crate) fn conclude(mut self, text: impl Into<String>) -> Self {
+        self.conclusion = Some(text.into());
+        self
+    }
+
+    pub(crate) fn extend(mut self, extension: Extension) -> Self {
+        self.extension = Some(extension);
+        self
+    }
+
+    /// The claims that this run does not confirm.
+    pub fn unconfirmed(&self) -> impl Iterator<Item = &Claim> {
+        self.claims.iter().filter(|claim| !claim.holds)
+    }
+
+    /// True if this run confirms every claim.
+    pub fn is_confirmed(&self) -> bool {
+        self.unconfirmed().next().is_none()
     }
 }

@@ -1,15 +1,13 @@
 //! The lessons as a static web site that works from disk, without scripts or network access.
 //!
-//! [`Site`] is a list of files by name; the caller writes them. The pictures are the diagrams of the harness, in
-//! separate files so that they can be used elsewhere.
+//! [`Site`] is a list of files by name; the caller writes them.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use crate::lesson::{self, LESSONS};
 use crate::outline::{self, Topic};
-use crate::report::{Block, Extension, Report, Story};
-use crate::stats::Table;
+use crate::report::{Extension, Report};
+use crate::stats::Rate;
 use crate::task::{Exercise, Language, Text, replace_links};
 
 const STYLE: &str = include_str!("site.css");
@@ -21,8 +19,8 @@ pub struct Site {
 }
 
 impl Site {
-    /// The site of these topics, each with the report of its lesson if it has one.
-    pub fn new(reports: &[(&Topic, Option<Report>)]) -> Self {
+    /// The site of these topics, each with the report of its lesson.
+    pub fn new(reports: &[(&Topic, Report)]) -> Self {
         let mut site = Self::default();
         site.add_file("style.css", STYLE.into());
         site.files.extend(starters());
@@ -32,9 +30,8 @@ impl Site {
             .map(|(topic, _)| topic.name.as_str())
             .collect();
         for (topic, report) in reports {
-            let page = Page::standalone(topic, report.as_ref(), &included);
+            let page = Page::standalone(topic, report, &included);
             site.add_file(&page_path(&topic.name), page.html);
-            site.files.extend(page.pictures);
         }
         site.add_file("index.html", index(&included));
         site
@@ -51,8 +48,8 @@ impl Site {
 }
 
 fn page_path(name: &str) -> String {
-    match lesson::find(name) {
-        Some(lesson) => format!("{:02}-{name}.html", lesson.number),
+    match outline::find(name).and_then(|topic| topic.number) {
+        Some(number) => format!("{number:02}-{name}.html"),
         None => format!("{name}.html"),
     }
 }
@@ -70,13 +67,13 @@ fn link(label: &str, name: &str, included: &[&str]) -> String {
 /// ones also appear under the file names of `learn --exercise`.
 fn starters() -> BTreeMap<String, String> {
     let by_id = Exercise::all().map(|exercise| (exercise.id(), exercise, &Language::ALL[..]));
-    let by_stem = LESSONS.iter().filter_map(|lesson| {
+    // Of several topics with one file name, the lowest number decides.
+    let mut topics: Vec<_> = outline::topics().collect();
+    topics.sort_by_key(|topic| topic.number);
+    let by_stem = topics.into_iter().filter_map(|topic| {
         let languages = &[Language::Rust, Language::Python][..];
-        Some((
-            lesson.file_stem.to_owned(),
-            Exercise::find(lesson.name)?,
-            languages,
-        ))
+        let exercise = Exercise::find(topic.exercise())?;
+        Some((topic.file_stem().to_owned(), exercise, languages))
     });
 
     let mut starters = BTreeMap::new();
@@ -99,8 +96,8 @@ fn starter_path(exercise: &str, language: Language) -> String {
 
 fn index(included: &[&str]) -> String {
     let mut body = String::from(
-        "<header><h1>Lessons on replicated data</h1><p>Each lesson runs tests, measures how often they fail, and \
-         shows a fix. All results were measured when the pages were written.</p></header>\n",
+        "<header><h1>Lessons on replicated data</h1><p>Each lesson explains a mistake and its fix, and \
+         measures how often they fail. All results were measured when the pages were written.</p></header>\n",
     );
     for part in outline::parts() {
         append(
@@ -131,36 +128,38 @@ fn document(title: &str, body: &str) -> String {
     )
 }
 
-/// The sections of a lesson as HTML with its pictures, to be put into another page.
-pub fn sections(topic: &Topic, report: &Report) -> String {
-    let mut page = Page {
-        topic,
-        html: String::new(),
-        pictures: Vec::new(),
-        is_embedded: true,
-    };
-    page.sections(report);
+/// The measurements of a lesson as HTML, to be put into another page.
+pub fn measurements(topic: &Topic, report: &Report) -> String {
+    let mut page = Page::new(topic);
+    page.section(MEASUREMENTS, |page| page.measurements(report));
+    if let Some(extension) = report.extension {
+        page.section("In your own editor", |page| {
+            page.exercise();
+            page.extension(extension);
+        });
+    }
     page.html
 }
+
+const MEASUREMENTS: &str = "How often it fails";
 
 /// A lesson's page under construction.
 struct Page<'a> {
     topic: &'a Topic,
     html: String,
-    pictures: Vec<(String, String)>,
-    /// True if it becomes part of another page and has no files of its own.
-    is_embedded: bool,
 }
 
 impl<'a> Page<'a> {
-    /// Builds a complete document, with links to the other `included` topics.
-    fn standalone(topic: &'a Topic, report: Option<&Report>, included: &[&str]) -> Self {
-        let mut page = Self {
+    const fn new(topic: &'a Topic) -> Self {
+        Self {
             topic,
             html: String::new(),
-            pictures: Vec::new(),
-            is_embedded: false,
-        };
+        }
+    }
+
+    /// Builds a complete document, with links to the other `included` topics.
+    fn standalone(topic: &'a Topic, report: &Report, included: &[&str]) -> Self {
+        let mut page = Self::new(topic);
         let text = Text::of_topic(&topic.name);
         page.append(format_args!(
             "<nav><a href='index.html'>All lessons</a></nav>\n<header><h1>{}</h1></header>\n",
@@ -170,49 +169,16 @@ impl<'a> Page<'a> {
         let teaching: String = text.teaching().split("\n\n").map(block_html).collect();
         let teaching = replace_links(&teaching, |label, name| link(label, name, included));
         page.section("The problem", |page| page.html.push_str(&teaching));
-        match report {
-            Some(report) => page.sections(report),
-            None => page.section("Exercise", |page| page.exercise(None)),
-        }
+        page.section(MEASUREMENTS, |page| page.measurements(report));
+        page.section("Next step", |page| {
+            page.exercise();
+            page.starters();
+            report.extension.iter().for_each(|it| page.extension(*it));
+        });
 
         page.neighbours(included);
         page.html = document(text.title(), &page.html);
         page
-    }
-
-    fn sections(&mut self, report: &Report) {
-        self.section("The failure", |page| {
-            page.paragraphs(report.setup.as_slice());
-            page.blocks(&report.failure);
-        });
-        self.section("The fix", |page| page.blocks(&report.fix));
-        self.section("Exercise", |page| page.exercise(report.extension.as_ref()));
-        self.section("Interview questions", |page| {
-            page.html.push_str("<dl>\n");
-            for question in &report.questions {
-                page.append(format_args!(
-                    "<dt>{}</dt><dd>{}</dd>\n",
-                    inline_html(&question.ask),
-                    inline_html(&question.answer)
-                ));
-            }
-            page.html.push_str("</dl>\n");
-        });
-        self.section("Checked claims", |page| {
-            page.html.push_str("<ul class='claims'>\n");
-            for claim in &report.claims {
-                let (class, label) = if claim.holds {
-                    ("shown", "shown")
-                } else {
-                    ("not", "not shown")
-                };
-                page.append(format_args!(
-                    "<li class='{class}'><b>{label}</b> {}</li>\n",
-                    inline_html(&claim.text)
-                ));
-            }
-            page.html.push_str("</ul>\n");
-        });
     }
 
     fn append(&mut self, text: std::fmt::Arguments<'_>) {
@@ -225,108 +191,60 @@ impl<'a> Page<'a> {
         self.html.push_str("</section>\n");
     }
 
-    fn paragraphs(&mut self, texts: &[String]) {
-        for text in texts {
-            self.append(format_args!("<p>{}</p>\n", inline_html(text)));
-        }
+    fn paragraph(&mut self, text: &str) {
+        self.append(format_args!("<p>{}</p>\n", inline_html(text)));
     }
 
-    fn blocks(&mut self, blocks: &[Block]) {
-        for block in blocks {
-            match block {
-                Block::Text(text) => self.append(format_args!("<p>{}</p>\n", inline_html(text))),
-                Block::Rate(rate) => {
-                    let (low, high) = rate.interval();
-                    self.append(format_args!(
-                        "<div class='rate'><p>{}</p><div class='bar'><i style='left:{:.2}%;width:{:.2}%'></i>\
-                         <b style='left:{:.2}%'></b></div><p class='figures'>{}</p></div>\n",
-                        inline_html(&rate.what),
-                        100.0 * low,
-                        100.0 * (high - low),
-                        100.0 * rate.share(),
-                        escape(&rate.stats())
-                    ));
-                }
-                Block::Table(table) => self.table(table),
-                Block::Story(story) => self.story(story),
-                Block::Command(text) | Block::Code(text) => {
-                    self.append(format_args!("<pre><code>{}</code></pre>\n", escape(text)));
-                }
-            }
-        }
-    }
+    fn measurements(&mut self, report: &Report) {
+        self.paragraph(&report.setup);
+        report.rates.iter().for_each(|rate| self.rate(rate));
 
-    fn table(&mut self, table: &Table) {
-        self.html.push_str("<div class='wide'><table>\n<tr>");
-        for name in &table.head {
-            self.append(format_args!("<th>{}</th>", inline_html(name)));
+        // The conclusion rests on the claims.
+        if report.is_confirmed() {
+            report.conclusion.iter().for_each(|it| self.paragraph(it));
         }
-        self.html.push_str("</tr>\n");
-        for row in &table.rows {
-            self.html.push_str("<tr>");
-            for cell in row {
-                self.append(format_args!("<td>{}</td>", inline_html(cell)));
-            }
-            self.html.push_str("</tr>\n");
-        }
-        self.html.push_str("</table></div>\n");
-    }
-
-    fn story(&mut self, story: &Story) {
-        self.append(format_args!(
-            "<figure>\n<figcaption>{}</figcaption>\n",
-            inline_html(&story.title)
-        ));
-
-        if self.is_embedded
-            && let Some(picture) = &story.picture
-        {
-            self.append(format_args!("<div class='wide'>{picture}</div>\n"));
-        } else if let Some(picture) = &story.picture {
-            let path = format!(
-                "pictures/{}-{}.svg",
-                self.topic.name,
-                self.pictures.len() + 1
-            );
+        for claim in report.unconfirmed() {
             self.append(format_args!(
-                "<div class='wide'><a href='{path}'><img src='{path}' alt='Space-time diagram: {}'></a></div>\n",
-                escape(&story.title)
+                "<p class='unconfirmed'><b>Not shown by these runs:</b> {}.</p>\n",
+                inline_html(&claim.text)
             ));
-            self.pictures.push((path, picture.clone()));
         }
-
-        self.html.push_str("<div class='story'>\n");
-        for line in &story.lines {
-            // The conclusion is highlighted.
-            let class = if line.starts_with(Story::CONCLUSION) {
-                "so"
-            } else {
-                "line"
-            };
-            self.append(format_args!("<p class='{class}'>{}</p>\n", escape(line)));
-        }
-        self.html.push_str("</div>\n</figure>\n");
     }
 
-    fn exercise(&mut self, extension: Option<&Extension>) {
+    fn rate(&mut self, rate: &Rate) {
+        self.append(format_args!(
+            "<div class='rate'><p>{}: <b>{}</b> ({} of {} tests failed)</p>\
+             <div class='share'><i style='width:{:.1}%'></i></div></div>\n",
+            inline_html(&rate.what),
+            rate.percent(),
+            rate.hits,
+            rate.trials,
+            100.0 * rate.share()
+        ));
+    }
+
+    fn exercise(&mut self) {
         let id = self.topic.exercise();
         self.append(format_args!(
             "<p>These commands write a project in <code>go</code>, <code>rust</code>, <code>python</code> or \
              <code>js</code>, print its task, and check your program:</p>\n\
              <pre><code>quipu new {id} --lang python DIR\nquipu check DIR</code></pre>\n"
         ));
-        if !self.is_embedded {
-            let links = Language::ALL
-                .map(|language| format!("<a href='{}'>{language}</a>", starter_path(id, language)));
-            self.append(format_args!("<p>The starter: {}.</p>\n", links.join(", ")));
-        }
-        if let Some(extension) = extension {
-            self.append(format_args!(
-                "<p>Then go further. {}</p>\n<pre><code>quipu test --bin DIR/runtime/main.py {}</code></pre>\n",
-                inline_html(&extension.task),
-                escape(extension.test_args)
-            ));
-        }
+    }
+
+    fn starters(&mut self) {
+        let id = self.topic.exercise();
+        let links = Language::ALL
+            .map(|language| format!("<a href='{}'>{language}</a>", starter_path(id, language)));
+        self.append(format_args!("<p>The starter: {}.</p>\n", links.join(", ")));
+    }
+
+    fn extension(&mut self, Extension { task, test_args }: Extension) {
+        self.paragraph(&format!("Then go further. {task}"));
+        self.append(format_args!(
+            "<pre><code>quipu test --bin DIR/runtime/main.py {}</code></pre>\n",
+            escape(test_args)
+        ));
     }
 
     fn neighbours(&mut self, included: &[&str]) {
@@ -421,11 +339,10 @@ mod tests {
 
     #[test]
     fn every_link_of_a_site_leads_to_a_file() {
-        let lab = crate::Lab::quiet(Some(4));
-        let lesson = crate::find("fixed-point").expect("there is such a lesson");
-        let topic = |name| outline::find(name).expect("there is such a topic");
-        let report = lesson.run(&lab).expect("it makes its runs");
-        let site = Site::new(&[(topic("laws"), None), (topic(lesson.name), Some(report))]);
+        let reports: Vec<_> = outline::topics()
+            .map(|topic| (topic, Report::new("")))
+            .collect();
+        let site = Site::new(&reports);
         let exists = |path: &str| site.files().iter().any(|(name, _)| name == path);
         let mut links = 0;
         for (_, text) in site
@@ -433,14 +350,12 @@ mod tests {
             .iter()
             .filter(|(_, text)| text.starts_with("<!doctype html>"))
         {
-            for attribute in ["href='", "src='"] {
-                for rest in text.split(attribute).skip(1) {
-                    let target = rest.split('\'').next().unwrap_or_default();
-                    assert!(exists(target), "{target} is not there");
-                    links += 1;
-                }
+            for rest in text.split("href='").skip(1) {
+                let target = rest.split('\'').next().unwrap_or_default();
+                assert!(exists(target), "{target} is not there");
+                links += 1;
             }
         }
-        assert!(links > 5, "{links} links");
+        assert!(links > 5 * reports.len(), "{links} links");
     }
 }

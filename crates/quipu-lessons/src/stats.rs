@@ -1,15 +1,13 @@
 //! Measured rates, and tables of results.
 
-use std::fmt;
-
 use quipu_harness::statistics::wilson_interval;
 
-/// The rate of an event.
+/// The failure rate of an experiment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rate {
-    /// A label for the event, such as "cas: tests with a wrong final read".
+    /// A label for the experiment, such as "read, add, write".
     pub what: String,
-    /// The number of times it happened.
+    /// The number of failures.
     pub hits: u64,
     /// The number of trials.
     pub trials: u64,
@@ -35,7 +33,7 @@ impl Rate {
     }
 
     /// Wilson's 95 % interval of the share.
-    pub fn interval(&self) -> (f64, f64) {
+    fn interval(&self) -> (f64, f64) {
         wilson_interval(self.hits, self.trials)
     }
 
@@ -47,25 +45,6 @@ impl Rate {
     /// The share in per cent, for the middle of a sentence.
     pub fn percent(&self) -> String {
         percent(self.share())
-    }
-
-    /// The counts, the share and its interval, without the name.
-    pub fn stats(&self) -> String {
-        let (low, high) = self.interval();
-        format!(
-            "{} of {} = {:.2} %  (95 % interval: {:.2} to {:.2} %)",
-            self.hits,
-            self.trials,
-            100.0 * self.share(),
-            100.0 * low,
-            100.0 * high
-        )
-    }
-}
-
-impl fmt::Display for Rate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.what, self.stats())
     }
 }
 

@@ -18,6 +18,7 @@ use std::sync::LazyLock;
 
 pub use exercise::Exercise;
 pub use language::Language;
+pub(crate) use text::split_step;
 pub use text::{Text, replace_links};
 
 use crate::outline::{self, Topic};

@@ -1,77 +1,29 @@
-//! Checks the outline and the texts, that lessons are repeatable, and that their stories have pictures.
-//! `cargo xtask test lessons` runs every lesson with all its seeds, and checks its parts, results and claims.
+//! Checks the outline and the texts, and that lessons are repeatable. The tests of `quipu learn` run every lesson, and
+//! keep its output.
 
 use std::fs;
 use std::ops::ControlFlow;
-use std::path::Path;
 use std::sync::Arc;
 
 use quipu_harness::history::{Challenge, Options, Plan};
 use quipu_harness::run::simulate;
 use quipu_harness::world::MakeNode;
 use quipu_lessons::task::{self, Language, Text, challenge, replace_links};
-use quipu_lessons::{Block, Lab, Lesson, Report, outline, plain};
+use quipu_lessons::{Lab, measure, outline};
 use quipu_node::nodes::{NodeKind, Settings};
 
-fn text(lesson: &Lesson, report: &Report) -> String {
-    let topic = outline::find(lesson.name).expect("a topic");
-    plain::report(topic, Some(report), 80, &str::to_owned, "quipu").join("\n")
+#[test]
+fn a_lesson_says_the_same_on_any_number_of_threads() {
+    let topic = outline::find("lost-update").unwrap();
+    let rates = |jobs| {
+        let lab = Lab::new(Some(6), jobs, &|_, _, _| ControlFlow::Continue(()));
+        measure(topic, &lab).unwrap().rates
+    };
+    assert_eq!(rates(1), rates(3));
 }
 
 #[test]
-#[ignore = "slow: long simulation"]
-fn a_lesson_says_the_same_on_every_run_and_on_any_number_of_threads() {
-    let lesson = quipu_lessons::find("maximum").unwrap();
-    let once = lesson
-        .run(&Lab::new(Some(6), 1, &|_, _, _| ControlFlow::Continue(())))
-        .unwrap();
-    let again = lesson
-        .run(&Lab::new(Some(6), 3, &|_, _, _| ControlFlow::Continue(())))
-        .unwrap();
-    assert_eq!(text(lesson, &once), text(lesson, &again));
-}
-
-#[test]
-#[ignore = "slow: long simulation"]
-fn stories_have_pictures_that_stand_alone() {
-    for name in ["maximum", "laws", "amnesia"] {
-        let report = quipu_lessons::find(name)
-            .unwrap()
-            .run(&Lab::quiet(Some(6)))
-            .unwrap();
-        let stories: Vec<_> = report
-            .failure
-            .iter()
-            .chain(&report.fix)
-            .filter_map(|block| match block {
-                Block::Story(story) => Some(story),
-                _ => None,
-            })
-            .collect();
-
-        assert!(
-            stories
-                .iter()
-                .filter(|story| story.picture.is_some())
-                .count()
-                >= 2,
-            "{name}"
-        );
-        for picture in stories.iter().filter_map(|story| story.picture.as_ref()) {
-            assert!(
-                picture.starts_with("<svg ") && picture.contains("xmlns="),
-                "{name}: {picture}"
-            );
-        }
-        assert!(
-            stories.iter().all(|story| !story.lines.is_empty()),
-            "{name}"
-        );
-    }
-}
-
-#[test]
-fn the_outline_has_each_directory_once_with_its_task_and_its_lesson() {
+fn the_outline_has_each_directory_once_with_its_task() {
     let entries = fs::read_dir("topics").unwrap().map(Result::unwrap);
     let mut directories: Vec<_> = entries
         .filter(|entry| entry.path().is_dir())
@@ -84,8 +36,6 @@ fn the_outline_has_each_directory_once_with_its_task_and_its_lesson() {
 
     for topic in outline::topics() {
         let name = &topic.name;
-        let has_lesson = Path::new(&format!("topics/{name}/lesson.rs")).exists();
-        assert_eq!(quipu_lessons::find(name).is_some(), has_lesson, "{name}");
         assert_eq!(task::find(name).is_some(), topic.has_task(), "{name}");
     }
 }
@@ -96,10 +46,7 @@ fn released_numbers_and_names_keep_their_meaning() {
         pn-counter gossip retries fixed-point official or-set mv-register text cart amnesia \
         read-your-writes unique-viewers total-views stock linearizability transactions logs";
     for (number, name) in (1..).zip(numbered.split(' ')) {
-        assert_eq!(
-            quipu_lessons::find(&format!("{number}")).unwrap().name,
-            name
-        );
+        assert_eq!(outline::numbered(number).unwrap().name, name);
     }
 
     for (former, name) in [
@@ -108,7 +55,7 @@ fn released_numbers_and_names_keep_their_meaning() {
         ("three-laws", "laws"),
         ("floats", "fixed-point"),
     ] {
-        assert_eq!(quipu_lessons::find(former).unwrap().name, name);
+        assert_eq!(outline::find(former).unwrap().name, name);
         assert_eq!(task::find(former).unwrap().id, name);
     }
 }

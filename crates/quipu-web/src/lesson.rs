@@ -1,6 +1,6 @@
 //! Lessons of `quipu learn`, measured in the reader's browser.
 
-use quipu_lessons::{Lab, find, outline, site};
+use quipu_lessons::{Lab, outline, site};
 use serde::Serialize;
 
 use crate::Error;
@@ -8,7 +8,7 @@ use crate::Error;
 /// A lesson as part of a page.
 #[derive(Clone, Debug, Serialize)]
 pub struct Measured {
-    /// The sections as HTML, with their pictures.
+    /// The measurements as HTML.
     pub html: String,
     /// True if the runs confirm every claim of the text.
     pub confirmed: bool,
@@ -19,12 +19,10 @@ pub struct Measured {
 /// # Errors
 /// There is no such lesson, or its runs failed.
 pub fn measure(name: &str, seeds: Option<u64>) -> Result<Measured, Error> {
-    let unknown = || Error::UnknownLesson(name.to_owned());
-    let lesson = find(name).ok_or_else(unknown)?;
-    let topic = outline::find(lesson.name).ok_or_else(unknown)?;
-    let report = lesson.run(&Lab::quiet(seeds)).map_err(Error::Lesson)?;
+    let topic = outline::find(name).ok_or_else(|| Error::UnknownLesson(name.to_owned()))?;
+    let report = quipu_lessons::measure(topic, &Lab::quiet(seeds)).map_err(Error::Lesson)?;
     Ok(Measured {
-        html: site::sections(topic, &report),
-        confirmed: report.claims.iter().all(|claim| claim.holds),
+        html: site::measurements(topic, &report),
+        confirmed: report.is_confirmed(),
     })
 }

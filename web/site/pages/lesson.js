@@ -6,24 +6,21 @@ import { getEngine } from "../engine.js";
 import { find, findLesson, taskAddress, tasksOf } from "../tasks.js";
 import { nextTopic, teaching, topicFigure } from "../topic.js";
 
-/** Tests per measurement. The terminal takes more. */
-const SEEDS = 30;
+/** Tests per measurement. */
+const SEEDS = 60;
 
 /** @param {string} name */
 export function lessonPage(name) {
   const lesson = findLesson(name);
   if (!lesson) return null;
-  const place = h("div", { class: "lesson", "aria-busy": "true" }, h("p", { class: "empty" }, "Measuring. This takes between a second and a minute …"));
+  const place = h("div", { class: "lesson", "aria-busy": "true" }, h("p", { class: "empty" }, "Measuring. This takes a few seconds …"));
   const fill = async () => {
     const engine = await getEngine();
     const { html, confirmed } = await engine.lesson(lesson.name, SEEDS);
     place.replaceChildren(...inert(html, "").childNodes);
-    if (!confirmed) place.prepend(h("p", { class: "hint" }, `Some failures are too rare to show up in ${SEEDS} tests. The terminal version runs more.`));
-    const isRepaired = (/** @type {Element} */ story) => story.closest("section")?.querySelector("h2")?.textContent === "The fix";
-    for (const result of place.querySelectorAll(".so")) result.classList.toggle("good", isRepaired(result));
-    // Figures, tables and commands scroll on a small screen. With the focus, they do so by keyboard, too.
-    for (const wide of /** @type {NodeListOf<HTMLElement>} */ (place.querySelectorAll(".wide, pre"))) wide.tabIndex = 0;
-    place.querySelectorAll(".wide:has(svg)").forEach(showDecisiveMessage);
+    if (!confirmed) place.prepend(h("p", { class: "hint" }, `Some failures are too rare to show up in ${SEEDS} tests. In the terminal, --seeds runs more.`));
+    // Commands scroll on a small screen. With the focus, they do so by keyboard, too.
+    for (const command of place.querySelectorAll("pre")) command.tabIndex = 0;
     place.removeAttribute("aria-busy");
   };
   fill().catch((error) => {
@@ -43,14 +40,6 @@ export function lessonPage(name) {
     tasks.length > 0 && h("p", {}, "Write it yourself: ", list(tasks.map((task) => h("a", { href: taskAddress(task.name) }, task.title)))),
     h("p", { class: "about" }, "The example was one run. The following numbers come from many, measured in your browser."),
     place, nextTopic(lesson.name));
-}
-
-/** Scrolls a diagram that is wider than the screen to the message that goes wrong, or else to its middle.
- * @param {Element} frame
- */
-function showDecisiveMessage(frame) {
-  const middle = (/** @type {Element} */ element) => element.getBoundingClientRect().left + element.getBoundingClientRect().width / 2;
-  frame.scrollLeft = middle(frame.querySelector(".message.decisive") ?? frame.querySelector("svg") ?? frame) - middle(frame);
 }
 
 /** @param {string} text */

@@ -15,7 +15,6 @@ mod deployment;
 mod determinism;
 mod end_to_end;
 mod inputs;
-mod lessons;
 mod macos;
 mod passed;
 pub(crate) mod readme;

@@ -68,36 +68,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
         Ok(Command::new(directory.join("shop")))
     })?;
 
-    check_first_command(root, &root.join(QUIPU), &root.join("target/readme"))?;
-    check_table(root)
-}
-
-/// Runs the command of each subject in the README's table. The step `lessons` checks the claims of the lessons, so one
-/// seed is enough here, with which a claim may remain unconfirmed.
-fn check_table(root: &Path) -> Result<()> {
-    for arguments in table_commands(&read(root, "README.md")?) {
-        let mut quipu = Command::new(root.join(QUIPU));
-        quipu.args(arguments.split(' '));
-        let (codes, expected): (&[_], _) = if arguments.starts_with("learn ") {
-            quipu.args(["--seeds", "1", "--no-progress"]);
-            (&[0, 1], "Checked claims")
-        } else {
-            (&[0], "CRDT")
-        };
-
-        let printed = run_quietly(&mut quipu, codes)?.printed;
-        if !printed.contains(expected) {
-            bail!("{printed}`quipu {arguments}` does not print `{expected}`");
-        }
-    }
-    Ok(())
-}
-
-/// The arguments of the commands in the last column of the README's tables.
-fn table_commands(readme: &str) -> impl Iterator<Item = &str> {
-    readme
-        .lines()
-        .filter_map(|row| row.split_once("| `cargo quipu ")?.1.strip_suffix("` |"))
+    check_first_command(root, &root.join(QUIPU), &root.join("target/readme"))
 }
 
 /// Runs the programs in a fresh crate, as a new user would.
@@ -213,12 +184,6 @@ mod tests {
             Some("use quipu_crdt::Y;\nfn main() {}\n")
         );
         assert_eq!(program_in(readme, 1), None);
-    }
-
-    #[test]
-    fn each_subject_in_the_manual_has_a_command() {
-        let readme = read(&crate::root(), "README.md").unwrap();
-        assert_eq!(table_commands(&readme).count(), 12);
     }
 
     #[test]

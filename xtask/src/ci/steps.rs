@@ -8,7 +8,7 @@ use anyhow::Result;
 use super::inputs::Inputs;
 use super::rust_tests::groups::{self, Group};
 use super::{
-    Action, QUIPU, Step, counting, deployment, determinism, end_to_end, lessons, macos, readme,
+    Action, QUIPU, Step, counting, deployment, determinism, end_to_end, macos, readme,
     released_examples, runtimes, rust_tests, study, views,
 };
 use crate::command::{cargo, run};
@@ -223,7 +223,6 @@ pub(super) const RELEASE: &[Step] = &[
 pub(super) const LONG: &[Step] = &[
     step("release", "Build the optimized program, and compare its runs with those of `determinism`",
         &[], determinism::check_release).reading(CODE),
-    step("lessons", "Run every lesson of `quipu learn`; check numbers, claims and site", &[], lessons::check),
     step("projects", "`quipu check` on the starter and the solution of each exercise, in four languages",
         &[GO, NODE, PYTHON], projects).reading(CODE),
     step("full-course", "All tests of the course: every program in every task", COURSE_TOOLS, web::check_all)

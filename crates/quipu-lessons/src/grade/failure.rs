@@ -12,13 +12,13 @@ use quipu_harness::report::summary::{self, MISTAKE_LABEL, STDERR_LABEL};
 use quipu_harness::text::{counted, printable};
 use serde::Serialize;
 
+use super::background::remove_background;
+use super::culprit::mark_culprit;
 use super::deadline::Lateness;
 use super::inputs::{Input, inputs};
+use super::steps::Steps;
 use super::story::{Line, Mark, lines};
-use crate::lab::background::remove_background;
-use crate::lab::culprit::mark_culprit;
-use crate::lab::steps::Steps;
-use crate::lab::trim::shorten;
+use super::trim::shorten;
 
 /// The maximum width of a value that is printed below its step.
 const MAX_VALUE_WIDTH: usize = 100;

@@ -14,9 +14,9 @@ use quipu_sim::Probes;
 use serde::{Deserialize, Serialize};
 
 use super::SubjectError;
+use super::steps::{Steps, uses_store};
 use super::story::{Arrow, arrows};
 use super::subject::Subject;
-use crate::lab::steps::{Steps, uses_store};
 
 /// Everything that determines a run, except its node.
 #[derive(Clone, Debug, Serialize, Deserialize)]

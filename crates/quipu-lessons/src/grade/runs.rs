@@ -16,13 +16,13 @@ use serde::Serialize;
 use serde_json::{Value as Json, json};
 
 use super::SubjectError;
+use super::culprit::mark_culprit;
 use super::deadline::{Lateness, is_late, with_long_quiet_time};
 use super::failure::Failure;
 use super::replay::{Replay, Traced};
+use super::steps::Steps;
 use super::story::{Line, MAX_SENTENCES, Mark, lines};
 use super::subject::Subject;
-use crate::lab::culprit::mark_culprit;
-use crate::lab::steps::Steps;
 
 /// The maximum number of runs for shrinking a failure in the simulator. They take a few seconds.
 const SHRINK_RUNS: u64 = 6_000;
@@ -331,13 +331,14 @@ fn blame_deadline(checked: &mut Checked, late: Option<&Lateness>) {
 #[cfg(test)]
 mod tests {
     use quipu_harness::history::Workload;
+    use quipu_harness::world::MakeNode;
 
     use super::*;
-    use crate::test_node::TestNode;
+    use crate::lab::toy;
     use crate::toys::{Gossiping, LastWriter, OneNumber, ROUND};
 
     /// Shrinks the run of `seed`, and returns the marked line.
-    fn culprit(node: &TestNode, workload: Workload, seed: u64) -> Line {
+    fn culprit(node: &MakeNode, workload: Workload, seed: u64) -> Line {
         let options = Options {
             workload,
             seed,
@@ -347,7 +348,7 @@ mod tests {
             quiet_time: 1.0,
             ..Options::default()
         };
-        let subject = Subject::simulated("", std::sync::Arc::clone(&node.make));
+        let subject = Subject::simulated("", std::sync::Arc::clone(node));
         let failure = shortest_failure(&subject, &options, &mut |_| ControlFlow::Continue(()));
         let story = failure.unwrap().unwrap().story;
         story.into_iter().find(|line| line.guilty).unwrap()
@@ -356,9 +357,8 @@ mod tests {
     #[test]
     #[ignore = "slow: long simulation"]
     fn the_merge_that_loses_an_update_is_marked() {
-        let maximum = TestNode::gossiping("", || Gossiping::in_rounds(OneNumber::default(), ROUND));
-        let last_writer =
-            TestNode::gossiping("", || Gossiping::in_rounds(LastWriter::default(), ROUND));
+        let maximum = toy(|| Gossiping::in_rounds(OneNumber::default(), ROUND));
+        let last_writer = toy(|| Gossiping::in_rounds(LastWriter::default(), ROUND));
         for (node, workload) in [
             (maximum, Workload::GCounter),
             (last_writer, Workload::MvRegister),
@@ -374,9 +374,7 @@ mod tests {
 
     #[test]
     fn an_add_that_never_leaves_its_node_is_marked() {
-        let silent = TestNode::gossiping("", || {
-            Gossiping::in_rounds(OneNumber::default(), ROUND * 100_000)
-        });
+        let silent = toy(|| Gossiping::in_rounds(OneNumber::default(), ROUND * 100_000));
         let line = culprit(&silent, Workload::GCounter, 0);
         let message = &line.messages[0];
         assert!(

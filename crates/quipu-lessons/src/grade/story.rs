@@ -10,8 +10,8 @@ use quipu_node::{Service, Time};
 use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 use serde::Serialize;
 
-use crate::lab::culprit::wrong_answer;
-use crate::lab::steps::Steps;
+use super::culprit::wrong_answer;
+use super::steps::Steps;
 
 /// The maximum number of sentences of a story that is shown in full. A longer one is reduced to its cause.
 pub(super) const MAX_SENTENCES: usize = 80;

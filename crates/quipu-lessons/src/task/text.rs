@@ -3,12 +3,17 @@
 //! A `text.md` has a title, the problem, and sections under `##` headings.
 //! - A paragraph that starts with `(browser)` or `(terminal)` is shown only there.
 //! - A link leads to the `text.md` of another topic.
+//! - A step of an example may end with a line of values in parentheses. Those that only select an event of the figure
+//!   are left out.
 //! - Each item of the section `Hints` is a hint. Its sub-items `js:`, `python:`, `go:` and `rust:` continue it in one
 //!   language.
 
 use super::{Language, files};
 
 const LINK_END: &str = "/text.md)";
+
+/// The words of a step's values that select an event of the figure.
+const FIGURE_CUES: [&str; 3] = [" hears from ", " misses a message from ", " gets a request"];
 
 /// The text of a topic or a challenge, in Markdown.
 #[derive(Clone, Copy, Debug)]
@@ -35,7 +40,7 @@ impl Text {
         let head = self.0.split("\n## Task\n").next().unwrap_or_default();
         let mut spaced = String::new();
         for line in head.lines().skip(1) {
-            spaced.push_str(line);
+            spaced.push_str(&without_figure_cues(line));
             spaced.push_str(if line.starts_with("## ") {
                 "\n\n"
             } else {
@@ -77,6 +82,27 @@ pub fn replace_links(text: &str, mut replace: impl FnMut(&str, &str) -> String) 
         replaced.unwrap_or_else(|| piece.to_owned())
     };
     text.split_inclusive(LINK_END).map(replace_at_end).collect()
+}
+
+/// Splits a step of an example into its sentences, and its values without their parentheses.
+pub(crate) fn split_step(step: &str) -> (&str, Option<&str>) {
+    let parts = step
+        .strip_suffix(')')
+        .and_then(|rest| rest.rsplit_once("\n  ("));
+    parts.map_or((step, None), |(sentences, values)| {
+        (sentences, Some(values))
+    })
+}
+
+/// Removes the cues for the figure from a line of values. Other lines stay as they are.
+fn without_figure_cues(line: &str) -> String {
+    let Some(values) = line.strip_prefix("  (").and_then(|it| it.strip_suffix(')')) else {
+        return line.to_owned();
+    };
+
+    let is_cue = |value: &&str| FIGURE_CUES.iter().any(|cue| value.contains(cue));
+    let kept: Vec<_> = values.split("; ").filter(|value| !is_cue(value)).collect();
+    format!("  ({})", kept.join("; "))
 }
 
 /// Drops the paragraphs for the browser, and removes the marker from those for the terminal.
@@ -123,6 +149,15 @@ mod tests {
         );
         assert_eq!(TEXT.section("Task").as_deref(), Some("Fix it."));
         assert_eq!(TEXT.section("Limits"), None);
+    }
+
+    #[test]
+    fn a_step_keeps_its_values_and_loses_its_cues_for_the_figure() {
+        let text = Text("# Title\n\n- **1 ms:** A merge.\n  (n0 hears from n1; all show `2`)\n");
+        assert_eq!(
+            split_step(&text.teaching()),
+            ("- **1 ms:** A merge.", Some("all show `2`"))
+        );
     }
 
     #[test]

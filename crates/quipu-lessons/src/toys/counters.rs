@@ -1,4 +1,4 @@
-//! Counters that merge by maximum: one number for all nodes, one per node, or two per node.
+//! Counters without a store: one number for all nodes, one per node, or two per node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,6 +6,43 @@ use std::sync::Arc;
 use quipu_node::{Reply, Request, Value};
 
 use super::Replica;
+
+/// A counter whose update and merge do nothing.
+pub(crate) struct Empty;
+
+impl Replica for Empty {
+    fn start(&mut self, _: &str) {}
+
+    fn request(&mut self, request: Request) -> Reply {
+        OneNumber::default().request(request)
+    }
+
+    fn state(&self) -> Value {
+        Value::Int(0)
+    }
+
+    fn merge(&mut self, _: &Value) {}
+}
+
+/// One number for all nodes, which a received number replaces. Wrong: concurrent adds overwrite each other.
+#[derive(Default)]
+pub(crate) struct SharedInteger(OneNumber);
+
+impl Replica for SharedInteger {
+    fn start(&mut self, _: &str) {}
+
+    fn request(&mut self, request: Request) -> Reply {
+        self.0.request(request)
+    }
+
+    fn state(&self) -> Value {
+        self.0.state()
+    }
+
+    fn merge(&mut self, state: &Value) {
+        self.0 = OneNumber(state.as_int().unwrap_or(0));
+    }
+}
 
 /// One number for all nodes, merged by maximum. Wrong: of two concurrent adds, one is lost.
 #[derive(Default)]
@@ -84,6 +121,30 @@ impl Replica for PerNode {
 
     fn merge(&mut self, state: &Value) {
         join(&mut self.counts, state);
+    }
+}
+
+/// A G-Counter that sends only its own count. Wrong, unless it sends to every peer.
+#[derive(Default)]
+pub(crate) struct OwnCount(PerNode);
+
+impl Replica for OwnCount {
+    fn start(&mut self, me: &str) {
+        self.0.start(me);
+    }
+
+    fn request(&mut self, request: Request) -> Reply {
+        self.0.request(request)
+    }
+
+    fn state(&self) -> Value {
+        let PerNode { me, counts } = &self.0;
+        let own = counts.get(me).copied().unwrap_or(0);
+        Value::map([(Arc::clone(me), Value::Int(own))])
+    }
+
+    fn merge(&mut self, state: &Value) {
+        self.0.merge(state);
     }
 }
 

@@ -1,7 +1,7 @@
 //! Small nodes for the lessons. Some have one deliberate bug, and the others are the simplest correct version.
 //!
 //! A [`Replica`] holds a state, answers clients, and merges the states of peers. [`Gossiping`] makes a node of it,
-//! which sends the whole state to all peers in each round, and optionally after each change. There are no deltas and no
+//! which sends its state in each round, and optionally after each change. There are no deltas and no
 //! acknowledgements, which costs bytes but needs no protocol.
 
 mod cart;
@@ -9,16 +9,18 @@ mod counters;
 mod deltas;
 mod register;
 mod session;
+mod stored;
 
 use std::time::Duration;
 
 use quipu_node::{Cx, Event, Node, PeerMessage, Reply, Request, Timer, Value};
 
 pub(crate) use cart::{CartMerge, ToyCart};
-pub(crate) use counters::{Halves, OneNumber, PerNode};
+pub(crate) use counters::{Empty, Halves, OneNumber, OwnCount, PerNode, SharedInteger};
 pub(crate) use deltas::DeltasOnce;
 pub(crate) use register::LastWriter;
 pub(crate) use session::{READ_AFTER, Synchronous, TokenCounter};
+pub(crate) use stored::{Add, stored_counter};
 
 /// The default time between two rounds.
 pub(crate) const ROUND: Duration = Duration::from_millis(200);
@@ -38,9 +40,21 @@ pub(crate) trait Replica: Send {
     fn merge(&mut self, state: &Value);
 }
 
-/// A node that sends its state to all peers.
+/// The peers to which a node sends its state.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Receivers {
+    All,
+    /// The next node of a ring.
+    Next,
+    /// One peer, drawn anew each time.
+    Random,
+    Nobody,
+}
+
+/// A node that sends its state to its peers.
 pub(crate) struct Gossiping<R> {
     replica: R,
+    receivers: Receivers,
     round: Duration,
     sends_on_change: bool,
 }
@@ -50,6 +64,7 @@ impl<R: Replica> Gossiping<R> {
     pub(crate) fn in_rounds(replica: R, round: Duration) -> Self {
         Self {
             replica,
+            receivers: Receivers::All,
             round,
             sends_on_change: false,
         }
@@ -58,17 +73,32 @@ impl<R: Replica> Gossiping<R> {
     /// Creates a node that sends in rounds, and also at once after each request that is not a read.
     pub(crate) fn at_once(replica: R, round: Duration) -> Self {
         Self {
-            replica,
-            round,
             sends_on_change: true,
+            ..Self::in_rounds(replica, round)
         }
     }
 
-    fn broadcast(&self, cx: &mut Cx<'_>) {
+    /// Sends to these peers, instead of all.
+    pub(crate) fn to(self, receivers: Receivers) -> Self {
+        Self { receivers, ..self }
+    }
+
+    fn send_state(&self, cx: &mut Cx<'_>) {
+        let peers: Vec<_> = cx.peers().cloned().collect();
+        let receivers: Vec<_> = match self.receivers {
+            Receivers::All => peers.iter().collect(),
+            Receivers::Next => {
+                let later = peers.iter().filter(|peer| *peer > cx.me()).min();
+                later.or(peers.iter().min()).into_iter().collect()
+            }
+            Receivers::Random => cx.rng().pick(&peers).into_iter().collect(),
+            Receivers::Nobody => Vec::new(),
+        };
+
         let content = self.replica.state();
-        for peer in cx.peers().cloned().collect::<Vec<_>>() {
+        for peer in receivers {
             cx.send(
-                &peer,
+                peer,
                 PeerMessage::Custom {
                     content: content.clone(),
                 },
@@ -87,7 +117,7 @@ impl<R: Replica> Node for Gossiping<R> {
                 cx.set_timer(first, Timer::Round(0));
             }
             Event::Timer(timer) => {
-                self.broadcast(cx);
+                self.send_state(cx);
                 cx.set_timer(self.round, timer);
             }
             Event::Request { from, request } => {
@@ -95,7 +125,7 @@ impl<R: Replica> Node for Gossiping<R> {
                 let reply = self.replica.request(request);
                 cx.reply(from, reply);
                 if self.sends_on_change && is_write {
-                    self.broadcast(cx);
+                    self.send_state(cx);
                 }
             }
             Event::Peer {

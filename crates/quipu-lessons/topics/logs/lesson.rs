@@ -1,95 +1,45 @@
-//! Two servers give two messages the same offset, and one of the messages is lost.
+//! Three ways to append to a log.
 
 use quipu_harness::history::{Options, Workload};
 use quipu_node::nodes::NodeKind;
 
-use crate::comparison::{Comparison, Measured, challenge_options, describe_test};
-use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Question, Report};
-use crate::stats::Table;
-use crate::test_node::TestNode;
+use crate::lab::{Lab, LessonError, built_in, describe, short_test};
+use crate::report::Report;
 
 pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
         workload: Workload::Kafka,
-        time_limit: 5,
-        ..challenge_options()
+        latency: 5,
+        ..short_test()
     };
-    let seeds = lab.seeds(40);
-    let lossy = TestNode::plain(NodeKind::LossyKafka);
-    let swapping = TestNode::plain(NodeKind::Kafka);
-    let comparison = Comparison::run(lab, &lossy, &swapping, &options, seeds)?;
-    let owned = Measured::explore(lab, &TestNode::plain(NodeKind::OwnedKafka), &options, seeds)?;
+    let written = lab.test(
+        "read the log, and write it back",
+        &built_in(NodeKind::LossyKafka),
+        &options,
+    )?;
+    let swapped = lab.test("compare-and-swap", &built_in(NodeKind::Kafka), &options)?;
+    let owned = lab.test(
+        "one node owns each log",
+        &built_in(NodeKind::OwnedKafka),
+        &options,
+    )?;
 
-    let mut failure = vec![Block::text(format!(
-        "The node `lossy-kafka` keeps each log in a shared store. To append a message, it reads the log and \
-         writes it back with one more message. Test: {}. Then each client reads all logs from the \
-         beginning.",
-        describe_test(&options)
-    ))];
-    failure.extend(comparison.failure_blocks());
-
-    let mut fix = vec![Block::text(
-        "The node `kafka` replaces the log only if it has not changed since it was read. It gives each \
-         message a random number, so that it can find the message again if the store's reply is lost.",
-    )];
-    fix.extend(comparison.fix_blocks());
-    fix.push(Block::text(
-        "`owned-kafka` gives each log an owner, the only server that appends to it, so it needs no store to \
-         agree on offsets. Kafka itself works this way, and calls the owner the partition leader.",
-    ));
-    fix.extend(owned.blocks());
-    fix.push(Block::Table(costs(&comparison, &owned)));
-
-    let mut claims = comparison.claims();
-    claims.push(Claim::never(&owned.rate));
-    claims.push(Claim::new(
-        "one owner per log needs fewer messages than compare-and-swap",
-        owned.exploration.messages_per_operation()
-            < comparison.correct.exploration.messages_per_operation(),
-    ));
-
-    Ok(Report {
-        setup: None,
-        failure,
-        fix,
-        extension: None,
-        questions: questions(&comparison, &owned),
-        claims,
-    })
-}
-
-fn costs(comparison: &Comparison, owned: &Measured) -> Table {
-    let mut table = Table::new(["node", "messages per operation"]);
-    for (node, measured) in [("kafka", &comparison.correct), ("owned-kafka", owned)] {
-        table.row([
-            node.into(),
-            format!("{:.1}", measured.exploration.messages_per_operation()),
-        ]);
-    }
-    table
-}
-
-fn questions(comparison: &Comparison, owned: &Measured) -> Vec<Question> {
-    vec![
-        Question::new(
-            "The server has acknowledged every message. Can one be missing?",
-            format!(
-                "Yes, if two servers append to one log without coordination: {} of the tests lost a \
-                 message. The shortest failing run found has {} operations.",
-                comparison.failing.rate.percent(),
-                comparison.shortest_length()
-            ),
-        ),
-        Question::new(
-            "Why does each log have one leader in Kafka?",
-            format!(
-                "Because the leader can assign offsets without asking other servers. Here this takes {:.1} \
-                 messages per operation, compared with {:.1} for coordination through a store. The price is \
-                 that while the leader is unreachable, nobody can append to its logs.",
-                owned.exploration.messages_per_operation(),
-                comparison.correct.exploration.messages_per_operation()
-            ),
-        ),
-    ]
+    let setup = format!(
+        "{}. It fails if a confirmed message is lost, or if two messages get one offset.",
+        describe(&options)
+    );
+    let costs = format!(
+        "An owner decides without asking the store. It needed {:.1} messages per request, and compare-and-swap {:.1}.",
+        owned.messages(),
+        swapped.messages()
+    );
+    Ok(Report::new(setup)
+        .fails(&written.rate)
+        .passes(&swapped.rate)
+        .passes(&owned.rate)
+        .conclude(costs)
+        .claim(
+            "an owner needs fewer messages than compare-and-swap",
+            owned.messages() < swapped.messages(),
+        ))
 }

@@ -1,97 +1,47 @@
-//! Compares the evidence of one passing test with that of thousands.
+//! The official test of challenge 4, on a flaky counter and two correct ones.
 
 use quipu_harness::history::{NemesisKind, Options};
-use quipu_node::nodes::{Fence, NodeKind};
+use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
 
-use crate::comparison::{Comparison, Measured, challenge_options, describe_test};
-use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Question, Report};
+use crate::lab::{Lab, LessonError, WRONG_SUM, built_in, built_in_with, describe, short_test};
+use crate::report::Report;
 use crate::stats::percent;
-use crate::test_node::TestNode;
 
 pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let many = lab.seeds(2_000);
-    let few = many.min(150);
+    let lab = lab.by_default(100);
     let options = Options {
+        rate: 10.0,
         time_limit: 20,
+        quiet_time: 10.0,
         nemesis: vec![NemesisKind::Partition],
-        ..challenge_options()
+        ..short_test()
     };
-    let random = TestNode::built_in(NodeKind::Cas, "--fence random", |settings| {
-        settings.fence = Fence::Random;
-    });
-    let gossip = TestNode::plain(NodeKind::Gossip);
-    let keys = TestNode::plain(NodeKind::Keys);
-
-    let comparison = Comparison::run(lab, &keys, &gossip, &options, few)?;
-    let rare = Measured::explore(lab, &random, &options, few)?;
-    let all = Measured::explore(
-        lab,
-        &gossip,
-        &Options {
-            strict: true,
-            ..options.clone()
+    let identity = built_in_with(
+        NodeKind::Cas,
+        Settings {
+            fence: Fence::Identity,
+            ..Settings::default()
         },
-        many,
-    )?;
+    );
 
-    let three_passes = (1.0 - comparison.failing.rate.share()).powi(3);
-    let mut failure = vec![Block::text(format!(
-        "The official test of the challenge: {}, with partitions. The node `keys` is wrong, but it passes \
-         most of its tests.",
-        describe_test(&options)
-    ))];
-    failure.extend(comparison.failure_blocks());
-    failure.push(Block::text(format!(
-        "It would pass three tests in a row with a probability of {}. Other bugs are rarer. The next node \
-         writes a random number below 100 before each read. Sometimes the store already holds this number, \
-         so the write changes nothing:",
-        percent(three_passes)
-    )));
-    failure.extend(rare.blocks());
+    let flaky = lab.test("swap of the sum with itself", &identity, &options)?;
+    let versioned = lab.test("versioned counter", &built_in(BuiltIn::Versioned), &options)?;
+    let replicated = lab.test("G-Counter", &built_in(NodeKind::Gossip), &options)?;
 
-    let (_, high) = all.rate.interval();
-    let mut fix = comparison.fix_blocks();
-    fix.push(Block::text(format!(
-        "The same node on {many} seeds, with every single read checked \
-        (`--strict`):"
-    )));
-    fix.extend(all.blocks());
-
-    let mut claims = comparison.claims();
-    claims.push(Claim::never(&all.rate));
-    claims.push(Claim::new(
-        "the random write fails far less often than plain reads",
-        comparison.failing.rate.exceeds(&rare.rate),
-    ));
-
-    Ok(Report {
-        setup: None,
-        failure,
-        fix,
-        extension: None,
-        questions: vec![
-            Question::new(
-                "Your CI ran the test once, and it passed. How sure are you?",
-                format!(
-                    "A node that fails {} of the tests passes three in a row with a probability of {}. \
-                     After {} seeds without a failure, the failure rate is below {:.3} % (95 % \
-                     confidence).",
-                    comparison.failing.rate.percent(),
-                    percent(three_passes),
-                    all.rate.trials,
-                    100.0 * high
-                ),
-            ),
-            Question::new(
-                "Do partitions cause the failures of this node?",
-                format!(
-                    "No. It talks only to the store, which stays reachable. It failed in {} of the tests \
-                     here, about as often as without partitions in the lesson `key-per-node`.",
-                    comparison.failing.rate.percent()
-                ),
-            ),
-        ],
-        claims,
-    })
+    // The rule of three: after n passes, a failure rate above 3 / n is unlikely.
+    let highest_rate = (3.0 / lab.seeds() as f64).min(1.0);
+    let evidence = format!(
+        "The first counter would pass two tests in a row with a probability of {}. For the others, this many passes \
+         show only that less than about {} of the tests fail. The rest of your confidence must come from the argument.",
+        percent((1.0 - flaky.rate.share()).powi(2)),
+        percent(highest_rate)
+    );
+    Ok(Report::new(format!(
+        "{}, with partitions: the official test, at a tenth of its load. {WRONG_SUM}",
+        describe(&options)
+    ))
+    .fails(&flaky.rate)
+    .passes(&versioned.rate)
+    .passes(&replicated.rate)
+    .conclude(evidence))
 }

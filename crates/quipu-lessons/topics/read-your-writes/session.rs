@@ -3,16 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quipu_harness::history::{Action, Answer, Operation, Options, Outcome, Run};
-use quipu_harness::workload::check;
 use quipu_node::nodes::{NodeKind, Settings};
-use quipu_node::{Node, Reply, Request, Rng, Time, Value};
-use quipu_sim::{
-    ClientReply, Distribution, Fault, Latency, NetworkConfig, Partition, Sim, SimConfig,
-};
+use quipu_node::{Node, Reply, Request, Rng, Value};
+use quipu_sim::{ClientReply, Distribution, Latency, NetworkConfig, Sim, SimConfig};
 
-use crate::lab::story_of;
-use crate::report::Story;
 use crate::toys::{READ_AFTER, Synchronous, TokenCounter};
 
 /// The latency between nodes, and between node and store.
@@ -37,17 +31,9 @@ pub(super) enum Method {
 }
 
 impl Method {
-    pub(super) const ALL: [Self; 5] = [
-        Self::AnyNode,
-        Self::Sticky,
-        Self::Token,
-        Self::Synchronous,
-        Self::Linearizable,
-    ];
-
     pub(super) const fn name(self) -> &'static str {
         match self {
-            Self::AnyNode => "any node",
+            Self::AnyNode => "ask any node",
             Self::Sticky => "sticky session",
             Self::Token => "causal token",
             Self::Synchronous => "synchronous replication",
@@ -68,8 +54,6 @@ impl Method {
 /// The result of one session.
 #[derive(Default)]
 pub(super) struct Session {
-    pub(super) requests: u64,
-    pub(super) answered: u64,
     /// The number of reads that missed an acknowledged add of this session.
     pub(super) violations: u64,
     pub(super) write_millis: Vec<f64>,
@@ -77,9 +61,8 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Adds and reads in turn, each at a random node or always at the same one. With `cut_off`, the last node is
-    /// partitioned from the other nodes.
-    pub(super) fn run(method: Method, cut_off: bool, seed: u64) -> Self {
+    /// Adds and reads in turn, each at a random node or always at the same one.
+    pub(super) fn run(method: Method, seed: u64) -> Self {
         let latency = Latency {
             mean: LATENCY,
             distribution: Distribution::Uniform,
@@ -95,9 +78,6 @@ impl Session {
         };
         let mut sim = Sim::new(config, seed, Box::new(move || method.node()));
         let mut rng = Rng::new(seed ^ 0x5345_5353);
-        if cut_off {
-            sim.inject(&Fault::Partition(Partition::isolating(&[NODES - 1], NODES)));
-        }
 
         let mut session = Self::default();
         let sticky_node = rng.below(NODES.into());
@@ -118,7 +98,6 @@ impl Session {
                 _ => Request::Read,
             };
 
-            session.requests += 1;
             let (reply, millis) = request_and_wait(&mut sim, node, number, request);
             match reply {
                 Some(Reply::AddOk) => own_adds += 1,
@@ -129,13 +108,11 @@ impl Session {
                 Some(Reply::Counter(shown)) => {
                     session.violations += u64::from(shown < own_adds);
                     session.read_millis.push(millis);
-                    session.answered += 1;
                     continue;
                 }
                 _ => continue,
             }
             session.write_millis.push(millis);
-            session.answered += 1;
         }
         session
     }
@@ -155,127 +132,17 @@ fn merge_tokens(one: Option<&Value>, other: &Value) -> Value {
     Value::map(all)
 }
 
-/// Adds at n1 and, after the acknowledgement, reads at n2. Returns the story and the value that was read. Changes
-/// spread through n0, so n2 receives them last.
-pub(super) fn add_then_read(method: Method, title: &str) -> (Story, Option<i128>) {
-    let options = Options {
-        node_count: NODES,
-        concurrency: NODES.into(),
-        latency: 20,
-        ..Options::default()
-    };
-    let latency = Latency {
-        mean: LATENCY,
-        distribution: Distribution::Constant,
-    };
-    let network = NetworkConfig {
-        latency,
-        ..NetworkConfig::default()
-    };
-    let config = SimConfig {
-        nodes: NODES,
-        network,
-        trace: true,
-        ..SimConfig::default()
-    };
-    let mut sim = Sim::new(config, 1, Box::new(move || method.node()));
-
-    // The initial messages between nodes are over by then.
-    let began = Time::from_millis(1000);
-    let idle = sim.run_until(began);
-    debug_assert!(idle.is_none(), "no client has sent a request yet");
-
-    let mut history = Vec::new();
-    let mut token = None;
-    for (worker, action) in [(1, Action::Add(1)), (2, Action::Read)] {
-        let request = match (&action, &token) {
-            (Action::Add(delta), _) => Request::Add(*delta),
-            (_, Some(token)) => Request::Custom {
-                kind: READ_AFTER.into(),
-                fields: Value::clone(token),
-            },
-            _ => Request::Read,
-        };
-
-        let invoked = sim.now();
-        let (reply, _) = request_as(&mut sim, worker, u64::from(worker), 1, request);
-        let answer = reply.as_ref().map_or(Answer::Missing, Answer::of);
-        let outcome = match reply {
-            Some(Reply::Custom { fields, .. }) => {
-                token = Some(fields);
-                Outcome::Ok(Reply::AddOk)
-            }
-            Some(reply @ (Reply::AddOk | Reply::Counter(_))) => Outcome::Ok(reply),
-            other => Outcome::Info(format!("{other:?}")),
-        };
-
-        let node = if worker == 1 { 1 } else { 2 };
-        let completed = sim.now();
-        history.push(Operation {
-            worker,
-            process: worker,
-            node,
-            action,
-            is_final: false,
-            invoked,
-            completed,
-            answer,
-            outcome,
-        });
-    }
-
-    let shown = history.last().and_then(Operation::counter);
-    let ended = sim.now();
-    let trace = sim
-        .take_trace()
-        .into_iter()
-        .filter(|event| event.at >= began)
-        .collect();
-    let run = Run {
-        history,
-        faults: Vec::new(),
-        began,
-        healed: ended,
-        ended,
-        network: sim.network_stats(),
-        trace,
-        ..Run::default()
-    };
-
-    let checked = check(&options, &run.history, &run.faults);
-    let wrong = shown.filter(|shown| *shown < 1).map(|shown| {
-        (
-            1,
-            format!("the client has added 1, but the read returns {shown}"),
-        )
-    });
-    (
-        story_of(method.name(), &options, &run, &checked, title, wrong),
-        shown,
-    )
-}
-
 /// Sends a request and waits, at most as long as clients do. Returns the reply and its delay in milliseconds.
+/// `number` is the request's `msg_id`.
 fn request_and_wait(
     sim: &mut Sim,
     node: u64,
     number: u64,
     request: Request,
 ) -> (Option<Reply>, f64) {
-    request_as(sim, 0, node, number, request)
-}
-
-/// Like [`request_and_wait`], from the given client. `number` is the request's `msg_id`.
-fn request_as(
-    sim: &mut Sim,
-    client: u32,
-    node: u64,
-    number: u64,
-    request: Request,
-) -> (Option<Reply>, f64) {
     let began = sim.now();
     let number = i64::try_from(number).unwrap_or(i64::MAX);
-    sim.request(client, u16::try_from(node).unwrap_or(0), number, request);
+    sim.request(0, u16::try_from(node).unwrap_or(0), number, request);
 
     let until = began + Duration::from_secs(5);
     while let Some(ClientReply { msg_id, reply, .. }) = sim.run_until(until) {

@@ -1,121 +1,40 @@
-//! A lost reply does not mean a lost add.
+//! Three reactions to a swap without an answer.
 
 use std::time::Duration;
 
 use quipu_harness::history::Options;
-use quipu_node::nodes::{Fence, NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
 
-use crate::comparison::{Comparison, Measured, challenge_options, describe_test};
-use crate::lab::{Lab, LessonError};
-use crate::report::{Block, Claim, Question, Report};
-use crate::stats::{Rate, Table};
-use crate::test_node::TestNode;
+use crate::lab::{Lab, LessonError, built_in, built_in_with, describe, short_test};
+use crate::report::Report;
 
 pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let loss = 0.01;
-    let seeds = lab.seeds(60);
     let options = Options {
-        loss,
-        ..challenge_options()
+        loss: 0.02,
+        quiet_time: 10.0,
+        ..short_test()
     };
-    let retry_blindly = |settings: &mut Settings| {
-        settings.fence = Fence::Fresh;
-        settings.blind_retry = true;
-        settings.question_timeout = Duration::from_millis(300);
+    // With a fence, only an add can be wrong.
+    let settings = |blind_retry| Settings {
+        fence: Fence::Fresh,
+        blind_retry,
+        question_timeout: Duration::from_millis(300),
+        ..Settings::default()
     };
-    let flags = "--fence fresh --blind-retry --question-timeout 300";
-    let blind = TestNode::built_in(NodeKind::Cas, flags, retry_blindly);
-    let chain = TestNode::plain(NodeKind::Chain);
-    let comparison = Comparison::run(lab, &blind, &chain, &options, seeds)?;
+    let blind = built_in_with(NodeKind::Cas, settings(true));
+    let honest = built_in_with(NodeKind::Cas, settings(false));
+    let numbered = built_in(BuiltIn::Versioned);
 
-    let reporting_unknown = TestNode::built_in(NodeKind::Cas, "--fence fresh", |settings| {
-        settings.fence = Fence::Fresh;
-    });
-    let mut table = Table::new([
-        "messages lost",
-        "retried",
-        "reported as unknown",
-        "checked, then retried",
-    ]);
-    let mut claims = comparison.claims();
-    let mut rate_at_low_loss = String::new();
-    for loss in [0.0, 0.001, 0.01] {
-        let options = Options {
-            loss,
-            ..options.clone()
-        };
-        let rate = |node: &TestNode, behaviour: &str| -> Result<Rate, LessonError> {
-            let rate = Measured::explore(lab, node, &options, seeds)?.rate;
-            Ok(Rate {
-                what: format!("{behaviour}, {} % lost: failed tests", 100.0 * loss),
-                ..rate
-            })
-        };
-        let blind = rate(&blind, "retried")?;
-        let reporting_unknown = rate(&reporting_unknown, "reported as unknown")?;
-        let settled = rate(&chain, "checked, then retried")?;
+    let again = lab.test("after a timeout, add again", &blind, &options)?;
+    let unknown = lab.test("tell the client “I don't know”", &honest, &options)?;
+    let idempotent = lab.test("retry with an ID", &numbered, &options)?;
 
-        table.row([
-            format!("{} %", 100.0 * loss),
-            blind.stats(),
-            reporting_unknown.stats(),
-            settled.stats(),
-        ]);
-        claims.extend([Claim::never(&reporting_unknown), Claim::never(&settled)]);
-        if loss == 0.0 {
-            claims.push(Claim::never(&blind));
-        } else if loss < 0.005 {
-            claims.push(Claim::happens(&blind));
-            rate_at_low_loss = blind.percent();
-        }
-    }
-
-    let mut failure = vec![Block::text(format!(
-        "This compare-and-swap counter retries if the store's reply does not arrive. {} % of all messages \
-         between nodes and the store are lost. Test: {}.",
-        100.0 * loss,
-        describe_test(&options)
-    ))];
-    failure.extend(comparison.failure_blocks());
-
-    let mut fix = comparison.fix_blocks();
-    fix.push(Block::Table(table));
-
-    Ok(Report {
-        setup: None,
-        failure,
-        fix,
-        extension: None,
-        questions: questions(&comparison, &rate_at_low_loss, loss),
-        claims,
-    })
-}
-
-fn questions(comparison: &Comparison, rate_at_low_loss: &str, loss: f64) -> Vec<Question> {
-    let available =
-        |measured: &Measured| crate::stats::percent(measured.exploration.availability());
-    vec![
-        Question::new(
-            "One message in a thousand is lost, and the client retries. Does it matter?",
-            format!(
-                "Yes. At 0.1 % loss, {rate_at_low_loss} of the tests with {} operations counted an add twice. At {} \
-                 % loss, {} did.",
-                comparison.failing.exploration.operations
-                    / comparison.failing.exploration.seeds.max(1),
-                100.0 * loss,
-                comparison.failing.rate.percent()
-            ),
-        ),
-        Question::new(
-            "What does a correct retry cost?",
-            format!(
-                "{:.1} messages per operation instead of {:.1}; {} of the operations succeeded, and {} \
-                 with blind retries.",
-                comparison.correct.exploration.messages_per_operation(),
-                comparison.failing.exploration.messages_per_operation(),
-                available(&comparison.correct),
-                available(&comparison.failing)
-            ),
-        ),
-    ]
+    let setup = format!(
+        "{}, and loses 2 % of the messages to and from the store. It fails if an add counts twice, or a confirmed one is lost.",
+        describe(&options)
+    );
+    Ok(Report::new(setup)
+        .fails(&again.rate)
+        .passes(&unknown.rate)
+        .passes(&idempotent.rate))
 }

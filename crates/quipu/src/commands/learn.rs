@@ -7,11 +7,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use quipu_harness::history::Challenge;
 use quipu_harness::report::store::check_directory;
 use quipu_lessons::outline::{self, Topic};
 use quipu_lessons::site::Site;
 use quipu_lessons::task::{Exercise, Language};
-use quipu_lessons::{Lab, Report, find, plain};
+use quipu_lessons::{Lab, Report, measure, plain};
 
 use crate::course::page;
 use crate::course::progress::Progress;
@@ -31,7 +32,7 @@ use offline::Pyodide;
 #[command(after_help = EXAMPLES)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct LearnCommand {
-    /// Topics to show, by name or by their lesson's number
+    /// Topics to show, by name or by their lesson's number, which is not that of a challenge
     lessons: Vec<String>,
     /// Show all topics
     #[arg(long, conflicts_with = "lessons")]
@@ -69,8 +70,8 @@ pub struct LearnCommand {
 }
 
 const EXAMPLES: &str = "\
-All results are measured when a lesson is shown. Each lesson ends with a list of its claims, \
-and states whether this run confirms them. With few seeds, a correct claim may remain unconfirmed.
+All results are measured when a lesson is shown. A lesson reports each of its claims that this run \
+does not confirm. With few seeds, that can happen to a correct claim.
 
 Examples:
   # Open the course in the browser
@@ -149,11 +150,18 @@ impl LearnCommand {
         let is_printed = self.all || self.pages.is_none();
         let mut reports = Vec::new();
         for topic in chosen {
+            let challenge = self.challenge_with_number_of(topic);
             // The learner can read while the lesson measures.
             if is_printed {
+                if let Some(challenge) = challenge {
+                    page::print(&format!(
+                        "This is the topic `{}`, and not challenge {challenge} of Gossip Glomers.",
+                        topic.name
+                    ));
+                }
                 page::print_topic(topic);
             }
-            let report = find(&topic.name).map(|lesson| lesson.run(&lab)).transpose();
+            let report = measure(topic, &lab);
             line.lock()
                 .unwrap_or_else(std::sync::PoisonError::into_inner)
                 .finish();
@@ -163,9 +171,10 @@ impl LearnCommand {
 
             let report = report.map_err(Exit::crash)?;
             if is_printed {
-                print_report(topic, report.as_ref());
+                print_report(topic, &report);
+                challenge.into_iter().for_each(print_challenge_command);
             }
-            if report.as_ref().is_some_and(is_confirmed) {
+            if report.is_confirmed() {
                 progress.record_line(&topic.name);
             }
             reports.push((topic, report));
@@ -186,9 +195,18 @@ impl LearnCommand {
             Some(dir) => write_site(&reports, dir)?,
             None => {}
         }
-        Ok(interrupt::status_or(Status::passed_if(all_confirmed(
-            &reports,
-        ))))
+        let is_confirmed = reports.iter().all(|(_, report)| report.is_confirmed());
+        Ok(interrupt::status_or(Status::passed_if(is_confirmed)))
+    }
+
+    /// Returns the challenge that the user may have meant, if the topic was given by a number that also names one.
+    fn challenge_with_number_of(&self, topic: &Topic) -> Option<Challenge> {
+        let is_its_number =
+            |name: &&String| name.parse().ok().is_some_and(|it| topic.number == Some(it));
+        match Exercise::find(self.lessons.iter().find(is_its_number)?)? {
+            Exercise::Challenge(challenge) => Some(challenge),
+            Exercise::Task(_) => None,
+        }
     }
 
     /// Writes the browser course, and opens it with `--open`.
@@ -233,7 +251,8 @@ const MARKER_DIR: &str = "skeletons";
 
 /// Finds a topic by one of its names, or by the number of its lesson.
 fn find_topic(name: &str) -> Result<&'static Topic, Exit> {
-    outline::find(find(name).map_or(name, |lesson| lesson.name)).ok_or_else(|| {
+    let numbered = name.parse().ok().and_then(outline::numbered);
+    numbered.or_else(|| outline::find(name)).ok_or_else(|| {
         let quipu = program_name();
         let suggestion = did_you_mean(name, outline::topics().map(|it| it.name.clone()));
         Exit::usage(match Exercise::find(name) {
@@ -252,12 +271,10 @@ fn print_list(progress: &Progress) {
         "You need functions, loops and maps in Go, Rust, Python or JavaScript, and nothing about distributed \
          systems. Each topic names the earlier ones that it builds on.",
     );
-    let mut done = progress.lines();
-    done.extend(progress.solved());
-    page::print_outline(&done);
+    page::print_list(progress);
 }
 
-fn print_report(topic: &Topic, report: Option<&Report>) {
+fn print_report(topic: &Topic, report: &Report) {
     let paint = Paint::of_stdout();
     let bold = |text: &str| paint.bold(text);
     for line in plain::report(topic, report, text_width(), &bold, &program_name()) {
@@ -266,17 +283,27 @@ fn print_report(topic: &Topic, report: Option<&Report>) {
     print_line("");
 }
 
+fn print_challenge_command(challenge: Challenge) {
+    page::print(&format!(
+        "If you meant challenge {challenge}, “{}”, start it with:",
+        challenge.title()
+    ));
+    print_line(format!(
+        "    {} new {challenge} --lang python\n",
+        program_name()
+    ));
+}
+
 /// Writes the lessons as HTML pages. Prints the claims that were not confirmed, and the path of the index.
-fn write_site(reports: &[(&Topic, Option<Report>)], dir: &Path) -> Result<(), Exit> {
+fn write_site(reports: &[(&Topic, Report)], dir: &Path) -> Result<(), Exit> {
     let site = Site::new(reports);
     for (path, text) in site.files() {
         write(&dir.join(path), text)?;
     }
 
     for (topic, report) in reports {
-        let claims = report.iter().flat_map(|report| &report.claims);
-        for claim in claims.filter(|claim| !claim.holds) {
-            print_line(format!("{}: {}", topic.name, plain::claim(claim)));
+        for claim in report.unconfirmed() {
+            print_line(format!("{}: {}", topic.name, plain::unconfirmed(claim)));
         }
     }
     print_line(format!(
@@ -285,17 +312,6 @@ fn write_site(reports: &[(&Topic, Option<Report>)], dir: &Path) -> Result<(), Ex
         dir.join("index.html").display()
     ));
     Ok(())
-}
-
-fn all_confirmed(reports: &[(&Topic, Option<Report>)]) -> bool {
-    reports
-        .iter()
-        .filter_map(|(_, report)| report.as_ref())
-        .all(is_confirmed)
-}
-
-fn is_confirmed(report: &Report) -> bool {
-    report.claims.iter().all(|claim| claim.holds)
 }
 
 /// Writes a project in Rust and one in Python for each lesson or task, and prints the exercise.
@@ -307,10 +323,10 @@ fn write_exercises(names: &[String], dir: &Path) -> Result<Status, Exit> {
     }
 
     for name in names {
-        let id = find_topic(name)?.exercise();
-        let stem = find(name).map_or(id, |lesson| lesson.file_stem);
-        let exercise =
-            Exercise::find(id).ok_or_else(|| Exit::crash(format!("`{name}` has no exercise")))?;
+        let topic = find_topic(name)?;
+        let stem = topic.file_stem();
+        let exercise = Exercise::find(topic.exercise())
+            .ok_or_else(|| Exit::crash(format!("`{name}` has no exercise")))?;
 
         let [rust, python] = [Language::Rust, Language::Python]
             .map(|language| Project::in_parent(dir, exercise, language));

@@ -77,7 +77,7 @@ pub(crate) fn print_hints(project: &Project) -> Result<(), Exit> {
 }
 
 /// Prints the outline, with a mark at each name in `done`.
-pub(crate) fn print_outline(done: &BTreeSet<String>) {
+fn print_outline(done: &BTreeSet<String>) {
     let paint = Paint::of_stdout();
     plain::index(text_width(), &|text| paint.bold(text), &|name| {
         done.contains(name)

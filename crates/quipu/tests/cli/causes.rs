@@ -255,6 +255,6 @@ fn logs_in_the_memory_of_each_node_are_named() {
 #[test]
 fn every_lesson_that_a_cause_names_exists() {
     for name in quipu_harness::cause::LESSONS {
-        assert!(quipu_lessons::find(name).is_some(), "{name}");
+        assert!(quipu_lessons::outline::find(name).is_some(), "{name}");
     }
 }

@@ -1,6 +1,7 @@
 //! `quipu learn`: the list of lessons, a lesson, its pages and the starter code of its exercise.
 
 use std::fs;
+use std::process::Command;
 
 use crate::TempDir;
 
@@ -29,12 +30,55 @@ fn learn_and_new_list_the_same_outline() {
 }
 
 #[test]
-fn a_topic_without_a_lesson_is_taught_too() {
-    let outcome = TempDir::new().quipu("learn locks --no-progress");
-    assert_eq!(outcome.code, Some(0), "{outcome:?}");
-    for part in ["\nThe idea\n", "\nWhat it costs\n", " new locks --lang"] {
+fn reading_marks_a_topic_as_done_only_if_it_has_no_task() {
+    let dir = TempDir::new();
+    let quipu = |args: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
+        command.env("XDG_STATE_HOME", dir.path("state"));
+        let output = command.args(args.split(' ')).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+
+    quipu("learn laws total-views --seeds 5");
+    for list in ["learn", "new"].map(quipu) {
+        let done = list.lines().filter_map(|line| line.strip_prefix("done "));
+        let names: Vec<_> = done
+            .filter_map(|row| row.split_whitespace().next())
+            .collect();
+        assert_eq!(names, ["total-views"], "{list}");
+    }
+}
+
+#[test]
+fn a_number_that_also_names_a_challenge_leads_to_both() {
+    let outcome = TempDir::new().quipu("learn 4 --seeds 1 --no-progress");
+    for part in [
+        "This is the topic `fences`, and not challenge 4",
+        "Insufficient fences",
+        "If you meant challenge 4",
+    ] {
         assert!(outcome.stdout.contains(part), "{outcome:?}");
     }
+}
+
+#[test]
+fn the_advice_states_its_load_and_its_table_fits_80_columns() {
+    let outcome = TempDir::new().quipu("compare advise --clients 3 --round-trip 300");
+    assert!(outcome.line("Assumed load:").contains("3 clients"));
+
+    let table: Vec<_> = outcome
+        .stdout
+        .rsplit("\n\n")
+        .next()
+        .unwrap()
+        .lines()
+        .collect();
+    assert!(
+        table[1].starts_with("mechanism") && table.len() > 5,
+        "{table:?}"
+    );
+    assert!(table.iter().all(|row| row.len() <= 80), "{table:?}");
 }
 
 #[test]
@@ -42,7 +86,7 @@ fn a_lesson_is_given_by_name_or_number_in_plain_text() {
     let dir = TempDir::new();
     let by_name = dir.quipu("learn fixed-point --seeds 60 --no-progress");
     assert_eq!(by_name.code, Some(0), "{by_name:?}");
-    assert!(by_name.stdout.contains("of 60 = "), "{by_name:?}");
+    assert!(by_name.stdout.contains(" of 60)"), "{by_name:?}");
     assert!(!by_name.stdout.contains('\u{1b}'), "colours in a pipe");
     let by_number = dir.quipu("learn 13 --seeds 60 --no-progress");
     assert_eq!(by_number.stdout, by_name.stdout);
@@ -66,11 +110,7 @@ fn pages_and_skeletons_are_written_and_nothing_is_overwritten() {
     assert!(dir.read("site/index.html").contains("13-fixed-point.html"));
     assert!(
         dir.read("site/13-fixed-point.html")
-            .contains("pictures/fixed-point-1.svg")
-    );
-    assert!(
-        dir.read("site/pictures/fixed-point-1.svg")
-            .starts_with("<svg ")
+            .contains(" of 60 tests failed)")
     );
 
     for released in [

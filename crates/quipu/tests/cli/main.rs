@@ -24,6 +24,7 @@ mod searching;
 #[cfg(feature = "server")]
 mod serving;
 mod stored;
+mod topics;
 mod usage;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod virtual_native;

@@ -10,13 +10,6 @@ use super::steps::{Steps, is_between_nodes};
 /// The maximum number of messages in a story that still includes repeated ones.
 const MAX_MESSAGES: usize = 40;
 
-/// Removes the messages between nodes that were sent before the first request. With `remove_repeats`, also removes
-/// a message with the same label as the last one that its receiver got from its sender, unless some node has crashed
-/// since. Returns the number of removed messages.
-pub fn trim(run: &mut Run, remove_repeats: bool) -> usize {
-    remove(run, remove_repeats, None)
-}
-
 /// Trims a run for a story. The message with the id `keep` stays.
 ///
 /// If the nodes' values are known, a message between nodes stays only if it changes a value, or is the first that could
@@ -67,8 +60,10 @@ fn informative_messages(steps: &Steps) -> BTreeSet<u64> {
         .collect()
 }
 
-/// Like [`trim`], but never removes the message with the id `keep`.
-fn remove(run: &mut Run, remove_repeats: bool, keep: Option<u64>) -> usize {
+/// Removes the messages between nodes that were sent before the first request. With `remove_repeats`, also removes
+/// a message with the same label as the last one that its receiver got from its sender, unless some node has crashed
+/// since. The message with the id `keep` stays.
+fn remove(run: &mut Run, remove_repeats: bool, keep: Option<u64>) {
     let first_request = run
         .history
         .first()
@@ -96,5 +91,4 @@ fn remove(run: &mut Run, remove_repeats: bool, keep: Option<u64>) -> usize {
 
     run.trace
         .retain(|event| !(is_between_nodes(event) && removed.contains(&event.id)));
-    removed.len()
 }
