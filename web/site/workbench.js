@@ -318,8 +318,12 @@ export class Workbench {
     const { top, bottom } = verdict.getBoundingClientRect();
     const isCalm = matchMedia("(prefers-reduced-motion: reduce)").matches;
     const behavior = isCalm ? "auto" : "smooth";
+    const isWide = matchMedia("(min-width: 1000px)").matches;
+    // A reader who comes back from the figures has scrolled the first lines of the code out of view.
+    const editor = this.element.querySelector(".editor");
+    if (isWide && editor && editor.getBoundingClientRect().top < 0) editor.scrollIntoView({ block: "nearest" });
     // Beside the editor, the task stands above the verdict, and should stay in view.
-    if (matchMedia("(min-width: 1000px)").matches) verdict.scrollIntoView({ block: "nearest", behavior });
+    if (isWide) verdict.scrollIntoView({ block: "nearest", behavior });
     else if (top < 0 || bottom > innerHeight * 0.8) this.results.scrollIntoView({ block: "start", behavior });
   }
 

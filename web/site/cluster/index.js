@@ -178,7 +178,10 @@ class View {
 
     this.event = event;
     const letter = trace.letters.get(event?.request);
-    this.words.replaceChildren(event?.isGuilty ? h("b", { class: "bad" }, "Here it goes wrong: ") : "", ...(letter ? ["Request ", badge(letter), ": "] : []), event?.words ?? "");
+    const named = letter && h("span", { class: "unbroken" }, badge(letter), ":");
+    const lead = event?.isGuilty ? h("b", { class: "bad" }, "Here it goes wrong", named ? [", in request ", named] : ":", " ")
+      : h("span", {}, named && ["Request ", named, " "]);
+    this.words.replaceChildren(lead, event?.words ?? "");
 
     const call = event && callOf(trace.calls, event);
     const nameOf = ({ request, node }) => trace.letters.get(request) ?? node;

@@ -47,7 +47,7 @@ export function counterexampleHistory(story) {
     const { line, history, node, isStale } = steps[index];
     enable(back, index > 0);
     enable(forth, index < steps.length - 1);
-    count.textContent = `Request ${index + 1} of ${steps.length}`;
+    count.textContent = `Call ${index + 1} of ${steps.length}`;
     words.replaceChildren(h("span", {}, line.text, line.guilty && [" ", h("strong", { class: "bad" }, "← here it goes wrong")]), " ", h("span", { class: "hint" }, stepWords(steps[index])));
     place.replaceChildren(drawPages(history, { node, isStale }));
   }
