@@ -3,6 +3,7 @@
 //! A [`project`] is a directory with one exercise in one language. [`toolchain`] builds it, [`checker`] gives the verdict,
 //! and [`watch`] repeats both after each save. [`page`] prints exercises, and [`progress`] records the solved ones.
 
+mod alias;
 mod cargo;
 pub(crate) mod checker;
 pub(crate) mod child;

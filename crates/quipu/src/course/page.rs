@@ -137,10 +137,10 @@ const CHECKS: [(&[&str], &str); 5] = [
     (&["--next"], "write the project of the next exercise"),
 ];
 
-/// Returns the commands of a README, and where to run them. An installed `quipu` works inside the project, but the alias
-/// `cargo quipu` works only in Quipu's repository.
+/// Returns the commands of a README, and where to run them. `cargo quipu` works inside the project only if that has
+/// its own alias.
 fn commands(project: &Project) -> String {
-    let (place, directory) = if program_name() == "quipu" {
+    let (place, directory) = if program_name() == "quipu" || project.alias().is_some() {
         ("this directory", PathBuf::from("."))
     } else {
         let full = std::path::absolute(&project.directory);

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use quipu_lessons::task::{Exercise, Language};
 use serde_json::{Value as Json, json};
 
-use super::page;
+use super::{alias, page};
 use crate::exit::Exit;
 use crate::test_flags::{program_name, shell_command};
 
@@ -210,6 +210,11 @@ impl Project {
         }
     }
 
+    /// Returns the settings for Cargo that a new project gets, if it needs them and its directory has none.
+    pub(super) fn alias(&self) -> Option<String> {
+        alias::config().filter(|_| !self.directory.join(alias::PATH).exists())
+    }
+
     /// Returns the relative path and the content of each file of a new project.
     fn initial_files(&self) -> Result<Vec<(PathBuf, String)>, Exit> {
         let Self {
@@ -220,7 +225,13 @@ impl Project {
             Exit::usage(format!("{} has no starter in {language}", exercise.label()))
         })?;
         let marker = json!({ "exercise": exercise.id(), "language": language.name() });
-        let ignored = GENERATED.map(|name| format!("{name}/\n")).concat();
+        let mut ignored = GENERATED.map(|name| format!("{name}/\n")).concat();
+
+        // The alias has a path of this machine.
+        let alias = self.alias();
+        if alias.is_some() {
+            ignored.extend([alias::PATH, "\n"]);
+        }
 
         let mut files = vec![
             (language.source_path().into(), start.to_owned()),
@@ -228,6 +239,7 @@ impl Project {
             (".gitignore".into(), format!(".quipu/\n{ignored}")),
             (MARKER.into(), format!("{marker:#}\n")),
         ];
+        files.extend(alias.map(|text| (alias::PATH.into(), text)));
         files.extend(
             language
                 .runtime()

@@ -96,6 +96,7 @@ fn the_commands_of_a_readme_work_without_an_installed_quipu() {
     let mut new = command(&dir, "new 4 --lang rust it's");
     assert!(
         new.env("QUIPU_COMMAND", "cargo quipu")
+            .env_remove("CARGO_MANIFEST_PATH")
             .output()
             .unwrap()
             .status
@@ -114,6 +115,57 @@ fn the_commands_of_a_readme_work_without_an_installed_quipu() {
         &repository.0,
     );
     assert!(hint.stdout.contains("Hint 1 of"), "{hint:?}");
+}
+
+/// The repository is a stand-in with Quipu's aliases, whose program prints how it was started.
+#[test]
+#[ignore = "slow: runs cargo"]
+fn the_alias_of_the_repository_works_inside_a_project() {
+    let (repository, elsewhere) = (TempDir::new(), TempDir::new());
+    let manifest = "[package]\nname = 'quipu'\nedition = '2024'\n[profile.quick]\ninherits = 'dev'\n[workspace]\n";
+    let main = r#"fn main() { println!("{:?} {:?} {:?}", std::env::current_exe(), std::env::var("QUIPU_COMMAND"), std::env::args().skip(1).collect::<Vec<_>>()) }"#;
+    for (name, text) in [
+        (
+            ".cargo/config.toml",
+            include_str!("../../../../.cargo/config.toml"),
+        ),
+        ("Cargo.toml", manifest),
+        (
+            "Cargo.lock",
+            "version = 4\n[[package]]\nname = 'quipu'\nversion = '0.0.0'\n",
+        ),
+        ("src/main.rs", main),
+    ] {
+        fs::create_dir_all(repository.path(name).parent().unwrap()).unwrap();
+        fs::write(repository.path(name), text).unwrap();
+    }
+    let cargo_quipu = |directory| {
+        let mut cargo = Command::new(env!("CARGO"));
+        cargo
+            .args(["quipu", "check", "--hint"])
+            .current_dir(directory);
+        let output = cargo
+            .env("CARGO_TARGET_DIR", repository.path("target"))
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{output:?}");
+        output.stdout
+    };
+
+    let expected = cargo_quipu(repository.path("."));
+    for parent in [&repository, &elsewhere] {
+        let mut new = command(parent, "new 4 --lang rust p");
+        new.env("QUIPU_COMMAND", "cargo quipu");
+        new.env("CARGO_MANIFEST_PATH", repository.path("Cargo.toml"));
+        assert!(new.output().unwrap().status.success());
+
+        assert!(
+            parent
+                .read("p/README.md")
+                .contains("\ncargo quipu check --hint ")
+        );
+        assert_eq!(cargo_quipu(parent.path("p")), expected);
+    }
 }
 
 #[test]
