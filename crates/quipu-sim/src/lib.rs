@@ -104,6 +104,8 @@ pub use network_stats::{MessageCounts, NetworkStats};
 pub use placed::{PlacedFault, PlacedKind, Recipient};
 pub use probe::{Probe, Probes};
 pub use services::{Evaluation, evaluate, key_of};
-pub use services::{Intent, Observation, RefusedSwap, SeqKvModel, Served, Services, StoreChange};
+pub use services::{
+    Intent, Observation, RefusedSwap, SeqKvModel, Served, Services, Staleness, StoreChange,
+};
 pub use trace::{TraceEvent, TraceKind};
 pub use world::{ClientReply, LateReply, Sim, SimConfig};

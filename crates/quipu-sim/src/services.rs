@@ -70,6 +70,18 @@ impl FromStr for SeqKvModel {
     }
 }
 
+/// The age of the states from which `seq-kv` answers one caller. [`SeqKvModel::Adversary`] ignores it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub enum Staleness {
+    /// The model chooses the state.
+    #[default]
+    Usual,
+    /// The oldest state that the caller may get, until it changes the store. From then on, the newest.
+    Oldest,
+    /// The newest state.
+    Newest,
+}
+
 /// The knowledge that [`SeqKvModel::Adversary`] has about a caller's next operations. The other models ignore it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Intent {
@@ -159,6 +171,7 @@ pub struct Services {
     rng: Rng,
     observing: bool,
     seq_kv: SeqKv,
+    seq_kv_requests: BTreeMap<Endpoint, u64>,
     lin_kv: BTreeMap<Value, Value>,
     lin_kv_changes: u64,
     lww_kv: Replicas,
@@ -187,6 +200,7 @@ impl Services {
             rng,
             observing: true,
             seq_kv,
+            seq_kv_requests: BTreeMap::new(),
             lin_kv: BTreeMap::new(),
             lin_kv_changes: 0,
             lww_kv: Replicas::new(),
@@ -198,6 +212,18 @@ impl Services {
     /// change their answers.
     pub const fn set_observing(&mut self, observing: bool) {
         self.observing = observing;
+    }
+
+    /// Sets the age of the states from which `seq-kv` answers a caller.
+    pub fn set_staleness(&mut self, caller: Endpoint, staleness: Staleness) {
+        if let SeqKv::Versions(store) = &mut self.seq_kv {
+            store.set_staleness(caller, staleness);
+        }
+    }
+
+    /// The number of requests that `seq-kv` has received from a caller.
+    pub fn seq_kv_requests(&self, caller: Endpoint) -> u64 {
+        self.seq_kv_requests.get(&caller).copied().unwrap_or(0)
     }
 
     /// Executes a caller's request at a service, and returns the answer.
@@ -220,6 +246,7 @@ impl Services {
     }
 
     fn serve_seq_kv(&mut self, caller: Endpoint, request: &KvRequest, intent: Intent) -> Served {
+        *self.seq_kv_requests.entry(caller).or_default() += 1;
         match &mut self.seq_kv {
             SeqKv::Versions(store) => store.handle(caller, request, &mut self.rng, self.observing),
             SeqKv::Adversary(store) => store.handle(caller, request, intent, self.observing),

@@ -279,6 +279,11 @@ impl Sim {
         self.probes.take().unwrap_or_default()
     }
 
+    /// The key-value services.
+    pub const fn services(&mut self) -> &mut Services {
+        &mut self.services
+    }
+
     /// The number of messages sent and received so far.
     pub const fn network_stats(&self) -> NetworkStats {
         self.network.stats()

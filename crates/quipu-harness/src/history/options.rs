@@ -95,6 +95,10 @@ pub struct Options {
     /// The kind of a challenge's run, unless it is an official one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub extra_run: Option<ExtraRun>,
+    /// True if an extra run of a counter also has the rounds that stand in for the search: requests that must be
+    /// answered, and reads of idle nodes from their oldest states.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub replaces_search: bool,
     /// The challenge whose goals count in the verdict.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub challenge: Option<Challenge>,
@@ -137,6 +141,7 @@ impl Default for Options {
             thorough: false,
             ends_partitioned: false,
             extra_run: None,
+            replaces_search: false,
             challenge: None,
         }
     }

@@ -18,11 +18,23 @@ use crate::text::{counted, printable};
 /// The label that begins a line about a node's protocol mistake.
 pub const MISTAKE_LABEL: &str = "mistake";
 
+/// The label of the line with the command that shows the lesson about the first cause.
+pub const LESSON_LABEL: &str = "lesson";
+
 /// The label that begins the last part of a summary, a node's log.
 pub const STDERR_LABEL: &str = "stderr";
 
 /// The summary, one fact per line, without the closing sentence about the verdict.
 pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
+    [
+        results(options, run, checked),
+        explanation(options, run, checked),
+    ]
+    .concat()
+}
+
+/// The first part of the summary: the measurements, and the results of the checks.
+pub fn results(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
     let mut lines = Vec::new();
     if run.interrupted {
         let seconds = run.ended.since(run.began).as_secs_f64();
@@ -55,7 +67,12 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
     for line in &mut lines {
         *line = printable(line, LINE_CHARS);
     }
+    lines
+}
 
+/// The rest of the summary: the nodes' mistakes, the causes with their lesson and their steps, and a node's log.
+pub fn explanation(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
+    let mut lines = Vec::new();
     lines.extend(
         run.mistakes
             .iter()

@@ -4,8 +4,10 @@
 //! in the history, and is replaced after an indeterminate operation. A *client* is its address on the network. A
 //! *probe* is an additional final operation of a thorough run ([`Options::thorough`]).
 
+mod repetition;
 mod rounds;
 mod short_run;
+mod without_search;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
@@ -13,6 +15,7 @@ use std::time::Duration;
 
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{Reply, Rng, Time};
+use quipu_sim::{Endpoint, Staleness};
 
 use super::nemesis;
 use crate::history::{
@@ -26,7 +29,7 @@ use crate::world::{Arrival, World};
 const WATCH_EVERY: Duration = Duration::from_millis(250);
 
 /// Runs a test in `world`. After the set-up, calls `watch` at least every quarter second of the world's time, and stops
-/// the run if it returns `Break`.
+/// the run if it returns `Break`. The run also ends once all nodes have exited.
 pub fn run(
     options: &Options,
     plan: &Plan,
@@ -59,12 +62,17 @@ pub fn run(
             script.faults.clone(),
             script.final_reads.clone(),
         ),
+        Plan::Repetition(_) => (Feed::Script(VecDeque::new()), Vec::new(), Vec::new()),
     };
 
     let mut runner = Runner::new(options, world, feed, faults, watch);
     if let Err(kind) = runner.set_up() {
         let mistakes = runner.world.finish();
         return Err(SetupError { mistakes, kind });
+    }
+    if let Plan::Repetition(repetition) = plan {
+        runner.repeat(repetition);
+        return Ok(runner.finish());
     }
 
     runner.run_load();
@@ -123,7 +131,10 @@ struct Runner<'a> {
     options: &'a Options,
     world: &'a mut dyn World,
     watch: &'a mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
+    /// True if the run must end now: `watch` has stopped it, or all nodes have exited.
     interrupted: bool,
+    /// The usual time for which a client waits for a reply.
+    client_timeout: Duration,
     feed: Feed,
     /// The faults that are still to come, in order of time.
     faults: VecDeque<TimedFault>,
@@ -165,6 +176,7 @@ impl<'a> Runner<'a> {
             world,
             watch,
             interrupted: false,
+            client_timeout: CLIENT_TIMEOUT,
             feed,
             faults: faults.into(),
             workers: Vec::new(),
@@ -438,12 +450,18 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Marks the open operations as interrupted, stops the world and returns the record of the run.
+    /// Marks the open operations as indeterminate, stops the world and returns the record of the run.
     fn finish(mut self) -> Run {
         let ended = self.world.now();
+        let have_all_exited = self.world.have_all_exited();
+        let reason = if have_all_exited {
+            "its node has exited"
+        } else {
+            INTERRUPTED
+        };
         for (index, _) in self.workers.iter().filter_map(|worker| worker.open) {
             self.history[index].completed = ended;
-            self.history[index].outcome = Outcome::Info(INTERRUPTED.into());
+            self.history[index].outcome = Outcome::Info(reason.into());
         }
 
         let mistakes = self.world.finish();
@@ -459,7 +477,7 @@ impl<'a> Runner<'a> {
             mistakes,
             stderr_tails: self.world.take_stderr_tails(),
             step_stderr: Vec::new(),
-            interrupted: self.interrupted,
+            interrupted: self.interrupted && !have_all_exited,
             assumes_models: false,
             lacks_times: false,
             lacks_server_messages: !self.world.sees_server_messages(),
@@ -490,6 +508,7 @@ impl<'a> Runner<'a> {
         if let Some(arrival) = self.world.run_until(until) {
             self.receive(&arrival);
         }
+        self.interrupted |= self.world.have_all_exited();
         self.report_progress();
     }
 
@@ -564,7 +583,7 @@ impl<'a> Runner<'a> {
     fn timeout(&self, action: &Action, is_final: bool) -> Duration {
         let is_poll = matches!(action, Action::Poll | Action::PollAll(_));
         if !(is_final && is_poll && self.world.is_virtual()) {
-            return CLIENT_TIMEOUT;
+            return self.client_timeout;
         }
 
         let is_send = |op: &&Operation| matches!(op.action, Action::Send { .. });
@@ -653,7 +672,7 @@ impl<'a> Runner<'a> {
                 let outcome = rules(self.options.workload).error_outcome(
                     action,
                     false,
-                    "no answer within 5 s".into(),
+                    format!("no answer within {} s", self.client_timeout.as_secs_f64()),
                 );
                 self.complete(worker, index, outcome);
             }
@@ -707,6 +726,12 @@ impl<'a> Runner<'a> {
         self.next_client += 1;
         self.worker_of_client.insert(client, worker);
         client
+    }
+
+    fn set_staleness(&mut self, node: u16, staleness: Staleness) {
+        if let Some(services) = self.world.services() {
+            services.set_staleness(Endpoint::Node(node), staleness);
+        }
     }
 
     fn next_fault(&self) -> Option<Time> {

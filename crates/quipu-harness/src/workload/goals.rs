@@ -45,7 +45,10 @@ pub fn check_goals(options: &Options, run: &Run, checked: &mut Checked) {
     };
     let mut goals = match options.extra_run {
         None => meter.maelstrom_goals(),
-        Some(ExtraRun::Restarts) => vec![meter.restart_goal()],
+        Some(ExtraRun::Restarts) => {
+            let goals = meter.answer_goal().into_iter();
+            goals.chain([meter.restart_goal()]).collect()
+        }
         Some(ExtraRun::StaleReads) => meter.stale_read_goals(),
         Some(ExtraRun::DirtyReads) => vec![meter.committed_reads()],
         Some(ExtraRun::IdleReader) => return,

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use quipu_maelstrom::ReplyShape;
 use quipu_node::{Node, Reply, Request, Time};
-use quipu_sim::{Fault, NetworkStats, PlacedFault, Probes, TraceEvent};
+use quipu_sim::{Fault, NetworkStats, PlacedFault, Probes, Services, TraceEvent};
 
 use crate::history::{Bodies, Mistake, ReplyError, StderrTail};
 pub(crate) use answer::answer_body;
@@ -74,6 +74,11 @@ pub trait World {
     /// Sets the clock of a running node ahead. It has no effect in real time.
     fn advance_clock(&mut self, _node: u16, _by: Duration) {}
 
+    /// The key-value services. Servers have none.
+    fn services(&mut self) -> Option<&mut Services> {
+        None
+    }
+
     /// Reads each node around every delivery to it, from now on. `shape` is the format of a read's reply. Only a traced
     /// run in virtual time has results.
     fn start_probing(&mut self, _shape: ReplyShape) {}
@@ -85,6 +90,11 @@ pub trait World {
 
     /// True while a restarted node has not answered `init`, and still has time to do so.
     fn is_starting(&self) -> bool {
+        false
+    }
+
+    /// True if the process of every node has ended by itself.
+    fn have_all_exited(&self) -> bool {
         false
     }
 

@@ -8,7 +8,7 @@ use quipu_maelstrom::{ReplyShape, body_text, encode_kv_request, encode_reply, en
 use quipu_node::{PeerMessage, Request, RpcId, Time, Value};
 use quipu_sim::{
     Distribution, Fault, Latency, Message, NetworkConfig, NetworkStats, PlacedFault, Probes,
-    SeqKvModel, Sim, SimConfig, TraceEvent,
+    SeqKvModel, Services, Sim, SimConfig, TraceEvent,
 };
 
 use super::answer_body;
@@ -136,6 +136,10 @@ impl World for VirtualWorld {
 
     fn advance_clock(&mut self, node: u16, by: Duration) {
         self.sim.advance_clock(node, by);
+    }
+
+    fn services(&mut self) -> Option<&mut Services> {
+        Some(self.sim.services())
     }
 
     fn start_probing(&mut self, _shape: ReplyShape) {

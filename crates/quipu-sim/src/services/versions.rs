@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, VecDeque};
 use quipu_node::{KvRequest, Rng, Service, Value};
 
 use super::evaluate::{evaluate, key_of};
-use super::{MAX_MISSED_REPORTED, Observation, RefusedSwap, Served, StoreChange};
+use super::{MAX_MISSED_REPORTED, Observation, RefusedSwap, Served, Staleness, StoreChange};
 use crate::endpoint::Endpoint;
 
 /// Number of states kept.
@@ -43,6 +43,8 @@ pub(super) struct Versions {
     keys: BTreeMap<Value, VecDeque<(u64, Value)>>,
     /// The state that each caller saw last.
     callers: BTreeMap<Endpoint, u64>,
+    /// The callers whose states the model does not choose.
+    staleness: BTreeMap<Endpoint, Staleness>,
     /// The most recent changes, for observations.
     recent: VecDeque<StoreChange>,
 }
@@ -54,8 +56,13 @@ impl Versions {
             newest: 0,
             keys: BTreeMap::new(),
             callers: BTreeMap::new(),
+            staleness: BTreeMap::new(),
             recent: VecDeque::new(),
         }
+    }
+
+    pub(super) fn set_staleness(&mut self, caller: Endpoint, staleness: Staleness) {
+        self.staleness.insert(caller, staleness);
     }
 
     /// Carries out one request. There is no answer if the store does not know such a request. With `observing`, the
@@ -109,6 +116,9 @@ impl Versions {
 
         self.newest += 1;
         self.callers.insert(caller, self.newest);
+        if let Some(staleness @ Staleness::Oldest) = self.staleness.get_mut(&caller) {
+            *staleness = Staleness::Newest;
+        }
         if let Some(to) = change {
             if observing {
                 self.record_change(caller, key, held, &to);
@@ -126,6 +136,12 @@ impl Versions {
     /// Draws a state between the one that the caller saw last and the newest.
     fn pick_state(&self, caller: Endpoint, key: &Value, request: &KvRequest, rng: &mut Rng) -> u64 {
         let seen = self.callers.get(&caller).copied().unwrap_or(0);
+        match self.staleness.get(&caller).copied().unwrap_or_default() {
+            Staleness::Usual => {}
+            Staleness::Oldest => return seen.max(self.oldest_kept()),
+            Staleness::Newest => return self.newest,
+        }
+
         let oldest = match self.lookback {
             Lookback::Wraps => seen,
             Lookback::Clamped => seen.max(self.oldest_kept()),

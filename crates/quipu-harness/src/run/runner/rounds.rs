@@ -35,7 +35,7 @@ const READ_EVERY: Duration = Duration::from_millis(250);
 /// that pass the test. A wrong reading moves on to the next longer wait.
 ///
 /// On Maelstrom's store, the usual flaky counters are wrong in more than half of the readings, however long they wait.
-const WAITS: [(f64, u32); 4] = [(0.0, 30), (0.1, 15), (0.3, 15), (1.0, 12)];
+pub(super) const WAITS: [(f64, u32); 4] = [(0.0, 30), (0.1, 15), (0.3, 15), (1.0, 12)];
 
 /// The further rounds at each wait, in which the nodes are also read before the adds. A fence whose value comes from
 /// the last read changes nothing after two equal reads.
@@ -76,7 +76,7 @@ enum Obstacle {
 }
 
 /// The reads of all nodes at one time, as indices into the history.
-type Reading = Range<usize>;
+pub(super) type Reading = Range<usize>;
 
 impl Runner<'_> {
     /// Does the rounds, and makes their last reading the final reads. Returns false if the run has no rounds.
@@ -104,6 +104,10 @@ impl Runner<'_> {
     ///
     /// Stops at the first reading that does not become correct. Returns the last reading.
     fn restart_rounds(&mut self, rng: &mut Rng) -> Reading {
+        if self.options.replaces_search && !self.answer_rounds() {
+            return self.read_until_correct();
+        }
+
         let readers = self.readers();
         let mut reading = 0..0;
         for round in 0..=2 * RESTARTS {
@@ -132,6 +136,11 @@ impl Runner<'_> {
         let mut reading = self.read_until_correct();
         if !self.is_correct(&reading) {
             return reading;
+        }
+        if self.options.replaces_search
+            && let Some(stale) = self.idle_rounds(rng)
+        {
+            return stale;
         }
 
         let mut writers = self.readers().into_iter().cycle();
@@ -241,7 +250,7 @@ impl Runner<'_> {
     }
 
     /// Adds a positive number, and waits for the outcome. Returns true if the add was acknowledged.
-    fn add(&mut self, worker: u32, rng: &mut Rng) -> bool {
+    pub(super) fn add(&mut self, worker: u32, rng: &mut Rng) -> bool {
         if self.interrupted {
             return false;
         }
@@ -267,24 +276,29 @@ impl Runner<'_> {
         }
     }
 
-    fn read_all(&mut self) -> Reading {
+    pub(super) fn read_all(&mut self) -> Reading {
         self.read(&self.readers())
     }
 
     fn read(&mut self, workers: &[u32]) -> Reading {
+        let reading = self.start_reads(workers);
+        self.drain();
+        reading
+    }
+
+    pub(super) fn start_reads(&mut self, workers: &[u32]) -> Reading {
         let first = self.history.len();
         if !self.interrupted {
             self.phase = Phase::FinalReads;
             for worker in workers {
                 self.invoke(*worker, Action::Read, false);
             }
-            self.drain();
         }
         first..self.history.len()
     }
 
     /// One worker of each node.
-    fn readers(&self) -> Vec<u32> {
+    pub(super) fn readers(&self) -> Vec<u32> {
         let mut nodes = BTreeSet::new();
         (0..self.options.workers())
             .filter(|worker| nodes.insert(self.options.node_of(*worker)))
@@ -300,7 +314,7 @@ impl Runner<'_> {
     }
 
     /// True if a node answered with a sum that is not acceptable.
-    fn is_wrong(&self, reading: &Reading) -> bool {
+    pub(super) fn is_wrong(&self, reading: &Reading) -> bool {
         let acceptable = acceptable_sums(&self.history);
         let mut sums = self.history[reading.clone()]
             .iter()

@@ -57,6 +57,36 @@ impl Meter<'_> {
         }
     }
 
+    /// The search's goal that nodes answer while nothing has failed, here before the first restart. `None` unless the
+    /// run replaces the search.
+    pub(super) fn answer_goal(&self) -> Option<Goal> {
+        if !self.options.replaces_search {
+            return None;
+        }
+
+        let first_fault = self
+            .run
+            .faults
+            .first()
+            .map_or(self.run.ended, |(at, _)| *at);
+        let mut before = self
+            .run
+            .history
+            .iter()
+            .filter(|op| op.invoked < first_fault);
+        let unanswered = before.find(|op| !op.answer.is_understood());
+        let measured = unanswered.map_or_else(
+            || "all answered before any restart".into(),
+            |op| format!("n{} never answers `{}`", op.node, op.action),
+        );
+        Some(Goal::new(
+            GoalName::Finding(FindingName::Availability),
+            "nodes answer every request",
+            measured,
+            Some(Validity::of(unanswered.is_none())),
+        ))
+    }
+
     /// The goal of the run with restarts: no restart loses an add. If the rounds ended before the first restart, it is
     /// the ordinary goal of a counter.
     pub(super) fn restart_goal(&self) -> Goal {

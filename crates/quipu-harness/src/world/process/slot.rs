@@ -72,6 +72,11 @@ impl NodeSlot {
         })
     }
 
+    /// True if its last process has ended by itself.
+    pub(super) fn has_exited(&self) -> bool {
+        self.process.is_none() && self.incarnations.last().is_some_and(|last| !last.killed)
+    }
+
     /// True if the node was paused at any time since `moment`.
     pub(super) fn was_paused_since(&self, moment: Time) -> bool {
         self.paused

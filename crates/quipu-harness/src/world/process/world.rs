@@ -535,6 +535,10 @@ impl World for ProcessWorld {
         }
     }
 
+    fn services(&mut self) -> Option<&mut Services> {
+        Some(&mut self.services)
+    }
+
     fn start_probing(&mut self, shape: ReplyShape) {
         self.probing = self.config.trace.then(|| Probing::new(shape));
     }
@@ -548,6 +552,10 @@ impl World for ProcessWorld {
 
     fn is_starting(&self) -> bool {
         !self.initialising.is_empty()
+    }
+
+    fn have_all_exited(&self) -> bool {
+        self.nodes.iter().all(NodeSlot::has_exited)
     }
 
     fn has_ignored_node(&self) -> bool {

@@ -27,3 +27,4 @@ mod swap_counter;
 mod text;
 mod transactions;
 mod unique_ids;
+mod without_search;
