@@ -1,6 +1,6 @@
 //! `cargo xtask bench challenge`: measures the time until `quipu challenge 4 --bin` gives its verdict.
 //!
-//! The counters are those of the command's tests. They log, tick and gossip, and use none of Quipu's node libraries.
+//! The counters are kept with the command's tests. They log, tick and gossip, and use none of Quipu's node libraries.
 
 use std::fs;
 use std::path::Path;
@@ -17,7 +17,8 @@ const SOURCES: &str = "crates/quipu/tests/cli/foreign_counters";
 const NO_MISTAKE: &str = "no mistake";
 
 /// The language and the file of each counter, and the mistake of its wrong variant.
-const COUNTERS: [(&str, &str, &str); 3] = [
+const COUNTERS: [(&str, &str, &str); 4] = [
+    ("Rust", "counter.rs.in", "gives up"),
     ("Go", "counter.go", "overwrites"),
     ("Python", "counter.py", "resets"),
     ("JavaScript", "counter.js", "replies early"),
@@ -42,11 +43,32 @@ pub(crate) fn measure(root: &Path) -> Result<String> {
             name,
             &[seconds(NO_MISTAKE)?],
             "s",
-            Target::AtMost(40.0),
+            Target::AtMost(35.0),
         ));
     }
 
     report(&rows)
+}
+
+/// Compiles a source file if its language needs that, and returns the name of the program.
+fn build<'a>(directory: &Path, file: &'a str) -> Result<&'a str> {
+    let (compiler, arguments) = match file {
+        "counter.go" => ("go", &["build"][..]),
+        "counter.rs.in" => (
+            "rustc",
+            &["--edition=2021", "-O", "--crate-name=counter"][..],
+        ),
+        script => return Ok(script),
+    };
+
+    let built = Command::new(compiler)
+        .args(arguments)
+        .arg(file)
+        .current_dir(directory)
+        .status();
+    let status = built.with_context(|| format!("cannot run `{compiler}`"))?;
+    ensure!(status.success(), "{file} does not build");
+    Ok("counter")
 }
 
 /// Builds a counter in a new directory, and returns the seconds from then until its verdict.
@@ -58,17 +80,7 @@ fn time_verdict(root: &Path, file: &str, mistake: &str) -> Result<f64> {
         source.replace(NO_MISTAKE, mistake),
     )?;
 
-    let program = file.trim_end_matches(".go");
-    if program != file {
-        let built = Command::new("go")
-            .args(["build", file])
-            .current_dir(&directory)
-            .status();
-        ensure!(
-            built.context("cannot run `go`")?.success(),
-            "{file} does not build"
-        );
-    }
+    let program = build(directory.path(), file)?;
 
     let started = Instant::now();
     let output = Command::new(root.join("target/release/quipu"))

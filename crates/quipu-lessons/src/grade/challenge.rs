@@ -8,35 +8,51 @@
 //! 3. The *official* runs, with the options of the challenge's own Maelstrom test. They give Maelstrom's verdict.
 //! 4. *Extra* runs, which provoke a bug that the official ones find only by luck.
 //!
-//! With [`Clocks::Both`], only the official runs use real time, where data races show. The user has not asked for a
-//! simulation then, so it must not fail a program that it cannot run. After any [`Trouble`], the grading begins again in
-//! real time.
+//! With [`Clocks::Both`], only the official run uses real time, where data races show. It mostly waits, so it begins at
+//! once, and the other parts run meanwhile (`concurrent`). The user has not asked for a simulation then, so it must not
+//! fail a program that it cannot run (`doubt`). After any [`Trouble`], the other parts begin again in real time.
 
+mod concurrent;
+mod doubt;
 mod result;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
+use std::thread::{self, Scope};
+
 use quipu_harness::check::Checked;
-use quipu_harness::history::{Challenge, Options, Run};
+use quipu_harness::history::{Challenge, Options, Repetition, Run};
 use quipu_harness::model_check::Spec;
 use quipu_harness::run::placement::FaultSearch;
 use quipu_harness::run::reliance::Reliance;
 
 use super::Searched;
+use concurrent::ConcurrentRun;
+pub use concurrent::RunSignals;
 pub use result::{Attempt, Classified, Executed, Grade, Outcome, Placement, Tally};
 
-/// Executes the node under test.
-pub trait Runner: Sized {
+/// Executes the node under test. With [`Clocks::Both`], two threads call it at once, and real time must have priority.
+pub trait Runner: Sized + Sync {
     /// The files of a run.
-    type Files;
+    type Files: Send;
     /// The reason why a run or a search has no result.
-    type Error;
+    type Error: Send;
 
     /// Searches the short executions. Returns `None` if the node cannot be searched, or after an interrupt.
     fn search(&self, spec: &Spec) -> Result<Option<Searched>, Self::Error>;
 
     /// Executes and checks one run.
     fn run(&self, job: &Job) -> Result<(Run, Checked, Self::Files), Self::Error>;
+
+    /// Repeats the requests of a counterexample, and keeps no files. In virtual time, it also checks that the program is
+    /// deterministic.
+    fn repeat(
+        &self,
+        options: &Options,
+        repetition: &Repetition,
+        clock: Clock,
+    ) -> Result<(Run, Checked), Self::Error>;
 
     /// True once the user has asked to stop.
     fn is_interrupted(&self) -> bool;
@@ -46,6 +62,9 @@ pub trait Runner: Sized {
 
     /// Receives the reason why the grading begins again in real time.
     fn on_trouble(&self, trouble: Trouble<Self::Error>);
+
+    /// Learns that the official run has failed after delays, and now runs again alone.
+    fn on_disturbance(&self);
 }
 
 /// The clock of a run.
@@ -62,7 +81,7 @@ pub enum Clock {
 pub enum Clocks {
     /// One clock for everything.
     Only(Clock),
-    /// Real time for the official runs, and virtual time for the rest.
+    /// Real time for the official run, of which there must be only one, and virtual time for the rest.
     Both,
 }
 
@@ -93,8 +112,6 @@ pub enum Part {
     PlacedFault,
     /// A run that shows what a counter relies on.
     Reliance,
-    /// A short run without faults, which shows whether the program works on a clock at all.
-    Control,
 }
 
 /// A run to execute.
@@ -110,6 +127,8 @@ pub struct Job {
     pub checks_determinism: bool,
     /// False if nobody will read its files.
     pub is_kept: bool,
+    /// The signals that it must poll, if the grader works meanwhile.
+    pub signals: Option<Arc<RunSignals>>,
 }
 
 /// A sign that a failure comes from the simulation, and not from the program.
@@ -117,9 +136,9 @@ pub struct Job {
 pub enum Trouble<E> {
     /// A simulated run or the search has ended with this error.
     Error(E),
-    /// A node has exited in a simulated run.
+    /// A node exits in the simulation, but not in real time.
     Crash,
-    /// The simulated nodes serve too few requests.
+    /// Requests fail in the simulation, but not in real time.
     Unserved,
 }
 
@@ -142,39 +161,38 @@ pub struct Plan {
 
 /// Grades a node.
 pub fn grade<R: Runner>(runner: &R, plan: &Plan) -> Grade<R> {
-    let mut grader = Grader {
-        runner,
-        plan,
-        clocks: plan.clocks,
-    };
-    let mut grade = grader.decide();
+    let has_one_official_run = plan.runs[1..].iter().all(|run| run.extra_run.is_some());
+    debug_assert!(plan.clocks != Clocks::Both || has_one_official_run);
 
-    if grader.clocks == Clocks::Both
-        && let Err(trouble) = grader.check_simulation(&mut grade)
-        && !runner.is_interrupted()
-    {
-        runner.on_trouble(trouble);
-        grader.clocks = Clocks::Only(Clock::Real);
-        grade = grader.decide();
-    }
-
-    // The class of a counter that has failed at once would only delay that news.
-    if plan.runs[0].challenge == Some(Challenge::Counter)
-        && grade.attempt.maelstrom().is_some()
-        && grade.outcome() <= Outcome::Failed
-        && !runner.is_interrupted()
-    {
-        grade.reliance = grader.classify(&grade);
-    }
-    grade.was_interrupted = runner.is_interrupted();
-    grade
+    thread::scope(|scope| {
+        let grader = Grader {
+            scope,
+            runner,
+            plan,
+            clocks: plan.clocks,
+            official: None,
+            class: None,
+        };
+        grader.grade()
+    })
 }
 
-struct Grader<'a, R> {
-    runner: &'a R,
-    plan: &'a Plan,
+struct Grader<'scope, 'env, R: Runner> {
+    scope: &'scope Scope<'scope, 'env>,
+    runner: &'env R,
+    plan: &'env Plan,
     clocks: Clocks,
+    /// The official run that has begun, until an attempt takes its result.
+    official: Option<ConcurrentRun<'scope, R>>,
+    /// The class of a counter, if it was determined during the official run.
+    class: Option<Class<R>>,
 }
+
+/// The value of [`Grade::reliance`].
+type Class<R> = Result<Option<Classified<R>>, <R as Runner>::Error>;
+
+/// A result, unless the simulation cannot be trusted.
+type Trusted<T, R> = Result<T, Trouble<<R as Runner>::Error>>;
 
 /// The settings of one attempt.
 #[derive(Clone, Copy)]
@@ -182,59 +200,137 @@ struct Round {
     seed: u64,
     places_faults: bool,
     is_kept: bool,
+    search: SearchOutcome,
 }
 
-impl<R: Runner> Grader<'_, R> {
-    /// Executes the search, and then the runs that are still needed.
-    fn decide(&self) -> Grade<R> {
-        let official = &self.plan.runs[0];
-        let mut grade = Grade::new(official.seed, self.clocks);
+/// The result of the search, as far as the runs depend on it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SearchOutcome {
+    NoFailure,
+    /// A counterexample that counts only if the runs pass.
+    Deferred,
+    /// A counterexample that decides the verdict.
+    Refused,
+}
 
-        let spec = Spec::of_challenge(official).filter(|_| self.clocks.others() == Clock::Virtual);
-        match spec.map_or(Ok(None), |spec| self.runner.search(&spec)) {
-            Ok(searched) => grade.searched = searched,
-            Err(error) => grade.attempt.error = Some((Clock::Virtual, error)),
+impl<R: Runner> Grader<'_, '_, R> {
+    fn grade(mut self) -> Grade<R> {
+        let mut grade = loop {
+            match self.decide() {
+                Ok(grade) => break grade,
+                Err(_) if self.runner.is_interrupted() => {
+                    break Grade::new(self.plan.runs[0].seed, self.clocks);
+                }
+                // Only two clocks have trouble, so this happens at most once.
+                Err(trouble) => {
+                    self.runner.on_trouble(trouble);
+                    self.clocks = Clocks::Only(Clock::Real);
+                }
+            }
+        };
+        grade.cancelled = self.official.take().and_then(ConcurrentRun::cancel);
+
+        // The class of a counter that has failed at once would only delay that news.
+        if grade.attempt.maelstrom().is_some() && self.has_class(grade.outcome()) {
+            let class = self.class.take();
+            grade.reliance = class.unwrap_or_else(|| self.classify(grade.attempt.seed));
         }
+        // Sequential consistency is not enough for a counter that fails the challenge.
+        if grade.outcome() != Outcome::Passed
+            && let Ok(class) = &mut grade.reliance
+        {
+            class.take_if(|it| it.reliance == Some(Reliance::SequentialConsistency));
+        }
+
+        grade.was_interrupted = self.runner.is_interrupted();
+        grade
+    }
+
+    /// Executes the search, and then the runs that are still needed.
+    fn decide(&mut self) -> Trusted<Grade<R>, R> {
+        let seed = self.plan.runs[0].seed;
+        let mut grade = Grade::new(seed, self.clocks);
+        let mut round = Round {
+            seed,
+            places_faults: true,
+            is_kept: true,
+            search: SearchOutcome::NoFailure,
+        };
+        self.start_official(round);
+        self.search(&mut grade)?;
 
         let is_decided = grade.counterexample().is_some_and(|found| {
             let hangs = found.counterexample.hangs && self.plan.is_program;
             !found.is_deferred && (self.plan.stops_early || hangs)
         });
         if is_decided || grade.attempt.error.is_some() || self.runner.is_interrupted() {
-            return grade;
+            return Ok(grade);
         }
 
-        let is_cut_short =
-            |searched: &Searched| searched.found.is_none() && searched.coverage.limit.is_some();
-        let round = Round {
-            seed: official.seed,
-            places_faults: grade.searched.as_ref().is_none_or(is_cut_short),
-            is_kept: true,
-        };
+        if let Some(searched) = &grade.searched {
+            round.places_faults = searched.found.is_none() && searched.coverage.limit.is_some();
+            round.search = match &searched.found {
+                None => SearchOutcome::NoFailure,
+                Some(found) if found.is_deferred => SearchOutcome::Deferred,
+                Some(_) => SearchOutcome::Refused,
+            };
+        }
         grade.attempt = match self.plan.seeds {
-            Some(count) => self.worst_attempt(round, count, grade.tally.insert(Tally::default())),
-            None => self
-                .repeat_failure(round)
-                .unwrap_or_else(|| self.attempt(round)),
+            Some(count) => {
+                self.worst_attempt(round, count, grade.tally.insert(Tally::default()))?
+            }
+            None => match self.repeat_failure(round)? {
+                Some(attempt) => attempt,
+                None => self.attempt(round)?,
+            },
         };
-        grade
+        Ok(grade)
+    }
+
+    /// Searches the short executions, if the challenge and the clocks allow it.
+    fn search(&self, grade: &mut Grade<R>) -> Trusted<(), R> {
+        let has_both_clocks = self.clocks == Clocks::Both;
+        let spec = Spec::of_challenge(&self.plan.runs[0])
+            .filter(|_| self.clocks.others() == Clock::Virtual);
+        match spec.map_or(Ok(None), |spec| self.runner.search(&spec)) {
+            Ok(searched) => grade.searched = searched,
+            Err(error) if has_both_clocks => return Err(Trouble::Error(error)),
+            Err(error) => grade.attempt.error = Some((Clock::Virtual, error)),
+        }
+
+        let found = grade.searched.as_mut().and_then(|it| it.found.as_mut());
+        if let Some(found) = found.filter(|_| has_both_clocks) {
+            grade.mistakes = doubt::check_counterexample(self.runner, found)?;
+        }
+        Ok(())
     }
 
     /// Repeats the run that failed last time. Returns it if it fails again.
-    fn repeat_failure(&self, round: Round) -> Option<Attempt<R>> {
-        let (seed, index) = self.plan.failed_before?;
-        let comes_first = (seed, index) == (round.seed, 0);
-        if comes_first || self.clock_of(self.plan.runs.get(index)?) == Clock::Real {
-            return None;
-        }
+    fn repeat_failure(&mut self, round: Round) -> Trusted<Option<Attempt<R>>, R> {
+        let is_repeatable = |(seed, index): &(u64, usize)| {
+            let comes_first = (*seed, *index) == (round.seed, 0);
+            let options = self.plan.runs.get(*index);
+            !comes_first && options.is_some_and(|it| self.clock_of(it) == Clock::Virtual)
+        };
+        let Some((seed, index)) = self.plan.failed_before.filter(is_repeatable) else {
+            return Ok(None);
+        };
 
         let mut attempt = Attempt::new(seed);
         self.run_long(Round { seed, ..round }, [index], &mut attempt);
-        (attempt.outcome() != Outcome::Passed).then_some(attempt)
+        if self.clocks == Clocks::Both {
+            doubt::check_runs(self.runner, &mut attempt)?;
+        }
+        Ok((attempt.outcome() != Outcome::Passed).then_some(attempt))
     }
 
     /// Attempts `count` consecutive seeds, and returns the first attempt with the worst outcome.
-    fn worst_attempt(&self, first: Round, count: u64, tally: &mut Tally) -> Attempt<R> {
+    fn worst_attempt(
+        &mut self,
+        first: Round,
+        count: u64,
+        tally: &mut Tally,
+    ) -> Trusted<Attempt<R>, R> {
         // An attempt in virtual time can be repeated, so only the worst one needs files.
         let is_kept = self.clocks.official() == Clock::Real;
         let mut worst = Attempt::new(first.seed);
@@ -245,7 +341,7 @@ impl<R: Runner> Grader<'_, R> {
                 seed,
                 is_kept,
                 ..first
-            });
+            })?;
             tally.record(&attempt);
             if let Err(error) = self.runner.on_seed(&attempt, tally) {
                 attempt.error = Some((self.clocks.official(), error));
@@ -260,47 +356,87 @@ impl<R: Runner> Grader<'_, R> {
             }
         }
         if is_kept || self.runner.is_interrupted() {
-            return worst;
+            return Ok(worst);
         }
 
         // If the program passes this time, its first failure still counts.
         let repeated = self.attempt(Round {
             seed: worst.seed,
             ..first
-        });
-        if repeated.outcome() == Outcome::Passed && worst.outcome() != Outcome::Passed {
-            worst
-        } else {
-            repeated
-        }
+        })?;
+        let has_recovered =
+            repeated.outcome() == Outcome::Passed && worst.outcome() != Outcome::Passed;
+        Ok(if has_recovered { worst } else { repeated })
     }
 
     /// Executes the runs of one seed. If a quick failure ends the grading, the quick ones come first.
-    fn attempt(&self, round: Round) -> Attempt<R> {
-        let Plan {
-            runs, stops_early, ..
-        } = self.plan;
-        let is_early = |clock| *stops_early && clock == Clock::Virtual;
-        let (early, late): (Vec<_>, Vec<_>) =
-            (0..runs.len()).partition(|index| is_early(self.clock_of(&runs[*index])));
+    fn attempt(&mut self, round: Round) -> Trusted<Attempt<R>, R> {
+        self.start_official(round);
+        let has_both_clocks = self.clocks == Clocks::Both;
+        let places_first = self.plan.stops_early && self.clocks.others() == Clock::Virtual;
 
         let mut attempt = Attempt::new(round.seed);
-        if is_early(self.clocks.others()) {
+        if places_first {
             self.place_faults(round, &mut attempt);
         }
-        self.run_long(round, early, &mut attempt);
-        self.run_long(round, late, &mut attempt);
-        if !is_early(self.clocks.others()) {
+        let first = usize::from(has_both_clocks);
+        self.run_long(round, first..self.plan.runs.len(), &mut attempt);
+        if !places_first {
             self.place_faults(round, &mut attempt);
         }
 
+        if has_both_clocks {
+            self.check_simulated_runs(round, &mut attempt)?;
+            self.await_official(round, &mut attempt);
+        }
         attempt.runs.sort_by_key(|executed| executed.job.part);
-        attempt
+        Ok(attempt)
+    }
+
+    /// Fails if the simulation may have caused the failure of an attempt. A counterexample that stands outlasts that.
+    fn check_simulated_runs(&self, round: Round, attempt: &mut Attempt<R>) -> Trusted<(), R> {
+        if round.search != SearchOutcome::Refused {
+            return doubt::check_runs(self.runner, attempt);
+        }
+        attempt.error = None;
+        attempt.runs.retain(|it| !doubt::is_doubtful_run(it));
+        Ok(())
+    }
+
+    /// With two clocks, starts the official run of a round, unless it has begun.
+    fn start_official(&mut self, round: Round) {
+        if self.clocks == Clocks::Both && self.official.is_none() {
+            let job = self.long_job(round, 0);
+            self.official = Some(ConcurrentRun::start(self.scope, self.runner, job));
+        }
+    }
+
+    /// Adds the official run to an attempt whose simulated runs have ended, unless these decide the grading.
+    fn await_official(&mut self, round: Round, attempt: &mut Attempt<R>) {
+        let has_failed =
+            attempt.outcome() != Outcome::Passed || round.search != SearchOutcome::NoFailure;
+        if has_failed && self.plan.stops_early || attempt.outcome() == Outcome::Interrupted {
+            return;
+        }
+        if self.plan.seeds.is_none() && self.has_class(attempt.outcome()) {
+            self.class = Some(self.classify(round.seed));
+        }
+
+        match self.execute(self.long_job(round, 0), has_failed) {
+            Ok(official) => {
+                // The other runs would show the same failure again, under misleading names.
+                if official.has_wrong_history() && official.outcome() == Outcome::Failed {
+                    *attempt = Attempt::new(round.seed);
+                }
+                attempt.runs.push(official);
+            }
+            Err(error) => attempt.error = Some((Clock::Real, error)),
+        }
     }
 
     /// Executes the official and extra runs with these indices, if the attempt has passed so far.
     fn run_long(
-        &self,
+        &mut self,
         round: Round,
         indices: impl IntoIterator<Item = usize>,
         attempt: &mut Attempt<R>,
@@ -310,32 +446,68 @@ impl<R: Runner> Grader<'_, R> {
         }
 
         for index in indices {
-            let options = Options {
-                seed: round.seed,
-                ..self.plan.runs[index].clone()
-            };
+            let job = self.long_job(round, index);
             // An extra run would show the same failure again, under a misleading name.
-            let is_redundant =
-                options.extra_run.is_some() && attempt.runs.iter().any(Executed::has_wrong_history);
+            let is_redundant = job.options.extra_run.is_some()
+                && attempt.runs.iter().any(Executed::has_wrong_history);
             if is_redundant || attempt.outcome() > Outcome::Failed {
                 break;
             }
 
-            // Any run with a load shows whether a program is deterministic.
-            let is_last = index + 1 == self.plan.runs.len();
-            let clock = self.clock_of(&options);
-            let job = Job {
-                part: Part::Long(index),
-                options,
-                clock,
-                checks_determinism: is_last && round.is_kept && self.clocks != Clocks::Both,
-                is_kept: round.is_kept,
-            };
-            match self.execute(job) {
+            let clock = job.clock;
+            match self.execute(job, false) {
                 Ok(executed) => attempt.runs.push(executed),
                 Err(error) => attempt.error = Some((clock, error)),
             }
         }
+    }
+
+    /// The official or extra run with this index.
+    fn long_job(&self, round: Round, index: usize) -> Job {
+        let planned = &self.plan.runs[index];
+        let clock = self.clock_of(planned);
+        let is_extra_counter =
+            planned.extra_run.is_some() && planned.challenge == Some(Challenge::Counter);
+
+        // Any run with a load shows whether a program is deterministic.
+        let is_last = index + 1 == self.plan.runs.len();
+        Job {
+            part: Part::Long(index),
+            options: Options {
+                seed: round.seed,
+                replaces_search: is_extra_counter && clock == Clock::Real,
+                ..planned.clone()
+            },
+            clock,
+            checks_determinism: is_last && round.is_kept && self.clocks != Clocks::Both,
+            is_kept: round.is_kept,
+            signals: None,
+        }
+    }
+
+    /// Executes a long run, or waits for it if it has begun. Such a run has shared the machine with the simulation. If
+    /// that may have made it fail, it runs again alone, unless the program `has_failed` anyway.
+    fn execute(&mut self, job: Job, has_failed: bool) -> Result<Executed<R>, R::Error> {
+        let is_this_run = |it: &mut ConcurrentRun<'_, R>| {
+            job.part == Part::Long(0) && it.seed == job.options.seed
+        };
+        let Some(concurrent) = self.official.take_if(is_this_run) else {
+            return Executed::by(self.runner, job);
+        };
+
+        let result = concurrent.finish();
+        let may_be_disturbed = match &result {
+            Ok(executed) => {
+                executed.outcome() != Outcome::Passed && concurrent::has_delays(executed)
+            }
+            // The nodes have started in the simulation, so they may only have been late.
+            Err(_) => self.clocks == Clocks::Both,
+        };
+        if !may_be_disturbed || has_failed || self.runner.is_interrupted() {
+            return result;
+        }
+        self.runner.on_disturbance();
+        Executed::by(self.runner, job)
     }
 
     /// Places the challenge's faults in short runs, if the attempt has passed so far.
@@ -368,67 +540,19 @@ impl<R: Runner> Grader<'_, R> {
         }
     }
 
-    /// Fails if the simulation may have caused the failure of a grade.
-    fn check_simulation(&self, grade: &mut Grade<R>) -> Result<(), Trouble<R::Error>> {
-        let attempt = &mut grade.attempt;
-        if let Some((_, error)) = attempt.error.take_if(|(clock, _)| *clock == Clock::Virtual) {
-            return Err(Trouble::Error(error));
-        }
-
-        let simulated = attempt
-            .runs
-            .iter()
-            .filter(|it| it.job.clock == Clock::Virtual);
-        match simulated.map(Executed::outcome).max() {
-            Some(Outcome::Crashed) => return Err(Trouble::Crash),
-            Some(Outcome::Unknown) => return Err(Trouble::Unserved),
-            Some(Outcome::Failed) => {}
-            _ if grade.counterexample().is_some() => {}
-            _ => return Ok(()),
-        }
-
-        // A program that serves no requests on either clock is simulated faithfully.
-        let serves = self
-            .serves_requests(Clock::Virtual)
-            .map_err(Trouble::Error)?;
-        if !serves && self.serves_requests(Clock::Real).unwrap_or(false) {
-            return Err(Trouble::Unserved);
-        }
-        Ok(())
-    }
-
-    /// True if each kind of request succeeds at least once in a short run without faults.
-    fn serves_requests(&self, clock: Clock) -> Result<bool, R::Error> {
-        let options = Options {
-            rate: 20.0,
-            time_limit: 1,
-            quiet_time: 0.0,
-            nemesis: Vec::new(),
-            challenge: None,
-            ..self.plan.runs[0].clone()
-        };
-        let control = self.execute(Job {
-            part: Part::Control,
-            options,
-            clock,
-            checks_determinism: true,
-            is_kept: false,
-        })?;
-
-        let mut kinds = control.checked.stats.by_function.values();
-        Ok(kinds.all(|counts| counts.ok > 0))
+    /// True if the node is a counter whose class is worth determining.
+    fn has_class(&self, outcome: Outcome) -> bool {
+        self.plan.runs[0].challenge == Some(Challenge::Counter)
+            && outcome <= Outcome::Failed
+            && !self.runner.is_interrupted()
     }
 
     /// Finds out what a counter relies on.
-    fn classify(&self, grade: &Grade<R>) -> Result<Option<Classified<R>>, R::Error> {
+    fn classify(&self, seed: u64) -> Class<R> {
         let mut last = None;
-        let reliance = Reliance::find(grade.attempt.seed, &mut |options| {
+        let reliance = Reliance::find(seed, &mut |options| {
             self.run_short(Part::Reliance, options, true, &mut last)
         })?;
-
-        // Sequential consistency is not enough for a counter that fails the challenge.
-        let has_passed = grade.outcome() == Outcome::Passed;
-        let reliance = reliance.filter(|it| has_passed || *it != Reliance::SequentialConsistency);
 
         let shown_by = last
             .filter(|last| reliance.is_some() || Reliance::is_hidden_by_overload(&last.checked));
@@ -443,24 +567,16 @@ impl<R: Runner> Grader<'_, R> {
         is_kept: bool,
         last: &mut Option<Executed<R>>,
     ) -> Result<(Run, Checked), R::Error> {
-        let executed = last.insert(self.execute(Job {
+        let job = Job {
             part,
             options: options.clone(),
             clock: self.clocks.others(),
             checks_determinism: false,
             is_kept,
-        })?);
+            signals: None,
+        };
+        let executed = last.insert(Executed::by(self.runner, job)?);
         Ok((executed.run.clone(), executed.checked.clone()))
-    }
-
-    fn execute(&self, job: Job) -> Result<Executed<R>, R::Error> {
-        let (run, checked, files) = self.runner.run(&job)?;
-        Ok(Executed {
-            job,
-            run,
-            checked,
-            files,
-        })
     }
 
     const fn clock_of(&self, options: &Options) -> Clock {

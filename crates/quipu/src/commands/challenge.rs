@@ -3,14 +3,15 @@
 //! [`quipu_lessons::grade::challenge`] decides the verdict. `session` executes its runs, and `text` and `json` show it.
 
 mod json;
+mod priority;
 mod progress;
 mod session;
 mod shrink;
 mod text;
 
-use std::cell::OnceCell;
 use std::io::{IsTerminal, stdout};
 use std::path::PathBuf;
+use std::sync::OnceLock;
 
 use clap::builder::Resettable;
 use clap::{Arg, Args};
@@ -22,6 +23,7 @@ use quipu_node::nodes::BuiltIn;
 
 use super::test::{NodeUnderTest, ProgramFlags};
 use crate::course::checker::is_inside_check;
+use crate::course::project::Project;
 use crate::exit::{Exit, Status};
 use crate::interrupt;
 use crate::node_flags::NodeFlags;
@@ -40,9 +42,9 @@ const DEFAULT_SEED: u64 = 1;
 /// measured value. A challenge with partitions always gets one under load, and short runs that inject each of its
 /// faults at each message in turn.
 ///
-/// Challenge 4 begins in virtual time: it searches short executions as `quipu search` does, restarts the nodes, and
-/// provokes overlapping requests and stale reads. The official test follows in real time, where data races show. A
-/// program that cannot be simulated is tested in real time only.
+/// Challenge 4 runs its official test in real time, where data races show. Meanwhile, in virtual time, it searches short
+/// executions as `quipu search` does, restarts the nodes, and provokes overlapping requests and stale reads. A program
+/// that cannot be simulated is tested in real time only.
 ///
 /// Without --bin, it runs the project in the current directory, or else Quipu's own solution. Without a number, it lists
 /// the challenges with their last results.
@@ -182,7 +184,7 @@ impl ChallengeCommand {
             },
             out: self.out.as_deref(),
             output: self.output(),
-            progress: OnceCell::new(),
+            progress: OnceLock::new(),
         };
 
         // `quipu check --watch` ends an outdated check with SIGTERM, and does not want its results.
@@ -277,6 +279,7 @@ impl ChallengeCommand {
             text.print_parts();
         }
         if let Some(error) = error {
+            text.print_story();
             return Err(error.clone());
         }
         if session.output == Output::Json {
@@ -285,22 +288,35 @@ impl ChallengeCommand {
         }
 
         text.print_summary();
+        text.print_story();
+        let is_refusal = matches!(status, Status::Failed | Status::Crashed);
+        if is_refusal {
+            if session.output == Output::Brief {
+                print_line("");
+            }
+            text.print_lesson();
+        }
+
         match (session.output, status) {
             // `quipu check` has its own verdict and next step.
             (Output::Brief, Status::Passed | Status::Failed) if is_inside_check() => {}
             (Output::Brief, Status::Passed) => {
                 text.print_verdict();
-                self.print_next_step(challenge);
+                print_text(self.step_after_pass(challenge));
+            }
+            (Output::Brief, _) if is_refusal && !is_inside_check() => {
+                text.print_verdict();
+                print_text(self.step_after_refusal(session, grade.attempt.seed));
             }
             _ => text.print_verdict(),
         }
         Ok(status)
     }
 
-    fn print_next_step(&self, challenge: Challenge) {
+    fn step_after_pass(&self, challenge: Challenge) -> String {
         let quipu = program_name();
         let next = Challenge::all().skip_while(|it| *it != challenge).nth(1);
-        print_text(match (&self.program.bin, next) {
+        match (&self.program.bin, next) {
             (None, _) => format!(
                 "Next, write your own: `{quipu} new {challenge} --lang go` (or rust, python, js)"
             ),
@@ -308,7 +324,25 @@ impl ChallengeCommand {
                 "Next, start challenge {next}: `{quipu} new {next} --lang go` (or rust, python, js)"
             ),
             (Some(_), None) => format!("Next, take the course: `{quipu} learn`"),
-        });
+        }
+    }
+
+    fn step_after_refusal(&self, session: &Session<'_>, seed: u64) -> String {
+        let challenge = session.challenge;
+        match self.program.bin.as_deref().map(Project::named_by) {
+            None => format!(
+                "Next, run Quipu's solution: `{} challenge {challenge} --node {}`",
+                program_name(),
+                challenge.solution().name()
+            ),
+            Some(Some(project)) => {
+                format!("Next, get a hint: `{}`", project.check_command(&["--hint"]))
+            }
+            Some(None) => format!(
+                "Next, fix your program and run it again: `{}`",
+                session.command(seed)
+            ),
+        }
     }
 
     /// Rejects a program or a node that was given without its flag.

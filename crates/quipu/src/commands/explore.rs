@@ -18,7 +18,7 @@ use quipu_harness::workload::{is_unavailability, worst_kind};
 use quipu_harness::world::MakeNode;
 use serde_json::{Value as Json, json};
 
-use super::report::{Style, create_run_dir, run_dir_path};
+use super::report::{Style, create_run_dir, print_summary_lines, run_dir_path};
 use super::test::{
     GivenFlags, NodeUnderTest, ProgramFlags, Repeat, add_rerun_command, allow_without_program,
     jepsen_flags,
@@ -260,7 +260,7 @@ impl ExploreCommand {
                 shortest.seed,
                 counted(shortest.operations, "operation")
             ));
-            cause::lines(&shortest.causes).iter().for_each(print_text);
+            print_summary_lines(&cause::lines(&shortest.causes));
         }
         if self.subject().is_real_time() {
             let seed = worst.unwrap_or(options.seed);

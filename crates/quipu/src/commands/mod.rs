@@ -33,7 +33,7 @@ use crate::server;
 use crate::terminal::eprint_line;
 use crate::version::version;
 #[cfg(feature = "server")]
-pub(crate) use test::run_in_real_time;
+pub(crate) use test::with_progress;
 
 /// CRDTs in Rust: a distributed systems course, a Maelstrom-compatible test harness, and an active-active
 /// Redis-compatible server.

@@ -15,6 +15,7 @@ use serde_json::json;
 
 use crate::exit::{Exit, Status};
 use crate::terminal::{Paint, fits_terminal, print_field, print_line, print_text};
+use crate::test_flags::program_name;
 
 /// The names of a run in its report.
 pub(crate) struct Labels {
@@ -129,11 +130,11 @@ impl RunReport<'_> {
             Style::Story => {
                 story::lines(&sentences).iter().for_each(print_text);
                 print_line("");
-                self.print_summary();
+                self.print_summary(summary::lines);
                 self.print_verdict();
             }
             Style::Summary => {
-                self.print_summary();
+                self.print_summary(summary::lines);
                 self.print_verdict();
             }
         }
@@ -141,8 +142,8 @@ impl RunReport<'_> {
     }
 
     /// Prints the summary of a run of a challenge. It ends with the goals, because the verdict follows after all runs.
-    pub(crate) fn print_with_goals(&self) {
-        self.print_summary();
+    pub(crate) fn print_with_goals(&self, summarize: Summarize) {
+        self.print_summary(summarize);
         // The conclusion of a challenge lists only unmet goals, so any other failure needs the verdict here.
         let has_unmet_goal = self
             .checked
@@ -238,7 +239,7 @@ impl RunReport<'_> {
         Ok(WrittenReport { results, sentences })
     }
 
-    fn print_summary(&self) {
+    fn print_summary(&self, summarize: Summarize) {
         let Self {
             options,
             labels,
@@ -257,9 +258,7 @@ impl RunReport<'_> {
             "Test of `{}` with the {} workload{seed}",
             labels.node, options.workload
         )));
-        for line in summary::lines(options, run, checked) {
-            print_text(line);
-        }
+        print_summary_lines(&summarize(options, run, checked));
         if let Some(legend) = labels.legend() {
             print_text(format!("nodes        {legend}"));
         }
@@ -339,6 +338,20 @@ impl RunReport<'_> {
             .iter()
             .filter(|mistake| mistake.kind == MistakeKind::Exited);
         exits.map(|mistake| &*mistake.node).collect()
+    }
+}
+
+/// [`summary::lines`], or a function that returns a part of them.
+pub(crate) type Summarize = fn(&Options, &Run, &Checked) -> Vec<String>;
+
+/// Prints lines of a summary. The command of a lesson then begins with [`program_name`].
+pub(crate) fn print_summary_lines(lines: &[String]) {
+    for line in lines {
+        if line.starts_with(summary::LESSON_LABEL) {
+            print_text(line.replacen("quipu", &program_name(), 1));
+        } else {
+            print_text(line);
+        }
     }
 }
 

@@ -16,6 +16,7 @@ use serde_json::Value as Json;
 use super::report::{Style, interrupted_message};
 use crate::exit::{Exit, Status};
 use crate::terminal::{Paint, print_line, print_text};
+use crate::test_flags::program_name;
 
 const RESULTS: &str = "results.json";
 
@@ -183,7 +184,8 @@ fn print_summary(results: &Json, dir: &Path) {
     match causes(results).first() {
         Some(cause) if cause["lesson"] == "" => {}
         Some(cause) => print_line(format!(
-            "lesson       quipu learn {}",
+            "lesson       {} learn {}",
+            program_name(),
             text_of(&cause["lesson"])
         )),
         None if is_counterexample(dir) => {}

@@ -12,8 +12,8 @@ use std::time::Duration;
 use clap::Args;
 use quipu_harness::check::Checked;
 use quipu_harness::history::{Options, Phase, Plan, Progress, Run};
-use quipu_harness::run::{run, simulate_watched};
-use quipu_harness::world::{MakeNode, World};
+use quipu_harness::run::simulate_watched;
+use quipu_harness::world::MakeNode;
 use quipu_sim::TraceKind;
 
 use super::report::{Labels, Style, create_run_dir};
@@ -197,19 +197,11 @@ pub(crate) fn run_in_virtual_time(
     .map_err(Exit::crash)
 }
 
-/// Runs a test against processes or servers in real time, and shows its progress.
-pub(crate) fn run_in_real_time(options: &Options, world: &mut dyn World) -> Result<Run, Exit> {
-    with_progress(interrupt::break_if_requested, |watch| {
-        run(options, &Plan::Random, world, watch)
-    })
-    .map_err(Exit::crash)
-}
-
 /// A function that is polled during a run, and ends it early by returning `Break`.
 pub(crate) type Stop = fn() -> ControlFlow<()>;
 
 /// Calls `run` with a callback that shows the progress and polls `stop`.
-fn with_progress<T>(
+pub(crate) fn with_progress<T>(
     stop: Stop,
     run: impl FnOnce(&mut dyn FnMut(Progress<'_>) -> ControlFlow<()>) -> T,
 ) -> T {

@@ -1,13 +1,15 @@
 //! `quipu test --redis` and `--start`: runs a workload against Redis-compatible servers.
 
-use quipu_harness::history::{Options, Run, Workload};
+use quipu_harness::history::{Options, Plan, Run, Workload};
 use quipu_harness::report::store::RunDirectory;
+use quipu_harness::run::run;
 use quipu_harness::world::servers::{
     Address, ServerConfig, ServerError, ServerWorld, Start, serves,
 };
 
-use crate::commands::run_in_real_time;
+use crate::commands::with_progress;
 use crate::exit::Exit;
+use crate::interrupt;
 
 /// Refuses a workload that has no Redis commands.
 pub(crate) fn check_workload(workload: Workload) -> Result<(), Exit> {
@@ -42,5 +44,8 @@ pub(crate) fn run_test(
         ServerError::NotReady { .. } => Exit::crash(error),
         _ => Exit::usage(error),
     })?;
-    run_in_real_time(options, &mut world)
+    with_progress(interrupt::break_if_requested, |watch| {
+        run(options, &Plan::Random, &mut world, watch)
+    })
+    .map_err(Exit::crash)
 }

@@ -326,6 +326,7 @@ fn on_a_terminal_a_passing_challenge_fits_one_screen() {
     });
     assert!(rows.sum::<usize>() <= 15, "{overview}");
     for part in [
+        "1 partition",
         "met          final reads",
         "searched",
         "relies on",

@@ -32,7 +32,7 @@ fn run_and_interrupt(dir: &TempDir, args: &str) -> Outcome {
 }
 
 /// Interrupts twice at once, as `timeout -s INT` does.
-fn interrupt(child: &Child) {
+pub(crate) fn interrupt(child: &Child) {
     let id = child.id().to_string();
     let sent = Command::new("kill")
         .args(["-s", "INT", &id, &id])

@@ -19,6 +19,7 @@ mod maelstrom_options;
 mod manual;
 mod programs;
 mod projects;
+mod refusals;
 mod released;
 mod searching;
 #[cfg(feature = "server")]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quipu_harness::check::{Checked, Goal, Validity};
-use quipu_harness::history::{MistakeKind, Run};
+use quipu_harness::history::{Mistake, MistakeKind, Run};
 use quipu_harness::run::placement::Promise;
 use quipu_harness::run::reliance::Reliance;
 
@@ -28,15 +28,18 @@ pub enum Outcome {
 impl Outcome {
     /// The verdict on one run.
     pub fn of(run: &Run, checked: &Checked) -> Self {
-        let has_exited = run.mistakes.iter().any(|it| it.kind == MistakeKind::Exited);
         match checked.verdict {
             _ if run.interrupted => Self::Interrupted,
-            _ if has_exited => Self::Crashed,
+            _ if has_exit(&run.mistakes) => Self::Crashed,
             Validity::Valid => Self::Passed,
             Validity::Unknown => Self::Unknown,
             Validity::Invalid => Self::Failed,
         }
     }
+}
+
+pub(super) fn has_exit(mistakes: &[Mistake]) -> bool {
+    mistakes.iter().any(|it| it.kind == MistakeKind::Exited)
 }
 
 /// The result of grading a node.
@@ -45,8 +48,12 @@ pub struct Grade<R: Runner> {
     pub clocks: Clocks,
     /// The result of the search, if there was one.
     pub searched: Option<Searched>,
+    /// The nodes' mistakes in real time, if the counterexample is a crash that its requests also cause there.
+    pub mistakes: Vec<Mistake>,
     /// The runs of the seed that decides.
     pub attempt: Attempt<R>,
+    /// The official run, if the grading has ended without it. It does not affect the verdict.
+    pub cancelled: Option<Executed<R>>,
     /// The counts over all seeds, if the plan asks for them.
     pub tally: Option<Tally>,
     /// The class of a counter. Neither it nor its error affects the verdict.
@@ -59,7 +66,9 @@ impl<R: Runner> Grade<R> {
         Self {
             clocks,
             searched: None,
+            mistakes: Vec::new(),
             attempt: Attempt::new(seed),
+            cancelled: None,
             tally: None,
             reliance: Ok(None),
             was_interrupted: false,
@@ -73,6 +82,7 @@ impl<R: Runner> Grade<R> {
                 .max(Outcome::Failed)
         });
         match self.attempt.outcome().max(of_search) {
+            _ if has_exit(&self.mistakes) => Outcome::Crashed,
             Outcome::Passed if self.was_interrupted => Outcome::Interrupted,
             outcome => outcome,
         }
@@ -168,6 +178,17 @@ pub struct Executed<R: Runner> {
 }
 
 impl<R: Runner> Executed<R> {
+    /// Executes a run.
+    pub(super) fn by(runner: &R, job: Job) -> Result<Self, R::Error> {
+        let (run, checked, files) = runner.run(&job)?;
+        Ok(Self {
+            job,
+            run,
+            checked,
+            files,
+        })
+    }
+
     /// The verdict.
     pub fn outcome(&self) -> Outcome {
         Outcome::of(&self.run, &self.checked)

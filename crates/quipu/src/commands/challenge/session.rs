@@ -1,24 +1,27 @@
 //! Executes the runs that the grader asks for, and writes their files.
 
-use std::cell::OnceCell;
 use std::fs;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use quipu_harness::check::Checked;
-use quipu_harness::history::{Challenge, ExtraRun, Options, Run};
+use quipu_harness::history::{self, Challenge, ExtraRun, Options, Repetition, Run};
 use quipu_harness::model_check::{Limits, Spec};
 use quipu_harness::report::store::RunDirectory;
 use quipu_harness::run::program::Scratch;
 use quipu_harness::run::saved::SavedRun;
+use quipu_harness::run::world_seed;
 use quipu_lessons::grade::challenge::{
-    Attempt, Clock, Executed, Grade, Job, Part, Plan, Runner, Tally, Trouble,
+    Attempt, Clock, Clocks, Executed, Grade, Job, Part, Plan, RunSignals, Runner, Tally, Trouble,
 };
 use quipu_lessons::grade::{Found, Searched};
 
 use super::Output;
+use super::priority::with_low_priority;
 use crate::commands::report::{Labels, RunReport, create_run_dir, run_dir_path};
 use crate::commands::search::program::search_with_progress;
-use crate::commands::test::{CompletedTest, NodeUnderTest, Repeat};
+use crate::commands::test::{CompletedTest, NodeUnderTest, Repeat, with_progress};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::scratch;
@@ -46,7 +49,7 @@ pub(super) struct Session<'a> {
     pub flags: Vec<String>,
     pub out: Option<&'a Path>,
     pub output: Output,
-    pub progress: OnceCell<StepProgress>,
+    pub progress: OnceLock<StepProgress>,
 }
 
 /// The place of a run's files, and the labels in them.
@@ -63,10 +66,12 @@ impl Runner for Session<'_> {
     type Error = Exit;
 
     fn search(&self, spec: &Spec) -> Result<Option<Searched>, Exit> {
-        let Some(launcher) = self.simulated.launcher(&self.plan.runs[0])? else {
-            return Ok(None);
-        };
-        search_with_progress(&*launcher, &self.label(), spec, Limits::QUICK)
+        self.simulate(|| {
+            let Some(launcher) = self.simulated.launcher(&self.plan.runs[0])? else {
+                return Ok(None);
+            };
+            search_with_progress(&*launcher, &self.label(), spec, Limits::QUICK)
+        })
     }
 
     fn run(&self, job: &Job) -> Result<(Run, Checked, Files), Exit> {
@@ -91,11 +96,6 @@ impl Runner for Session<'_> {
             (None, Part::Long(index)) => self.run_directory(options.seed, index),
             (None, Part::PlacedFault) => self.directory(options.seed).join(PLACED_FAULT),
             (None, Part::Reliance) => self.directory(options.seed).join("relies-on"),
-            (None, Part::Control) => self.directory(options.seed).join("control"),
-        };
-        let subject = match job.clock {
-            Clock::Virtual => self.simulated,
-            Clock::Real => self.subject,
         };
         let repeat = if job.checks_determinism {
             Repeat::Twice
@@ -109,12 +109,19 @@ impl Runner for Session<'_> {
             checked,
             saved,
             dir,
-        } = subject.run_as(
-            self.command(options.seed),
-            options,
-            Some(&directory),
-            repeat,
-        )?;
+        } = match job.clock {
+            Clock::Virtual => self.simulate(|| {
+                let command = self.command(options.seed);
+                self.simulated
+                    .run_as(command, options, Some(&directory), repeat)
+            })?,
+            Clock::Real => self.run_real(
+                options,
+                &history::Plan::Random,
+                &directory,
+                job.signals.as_deref(),
+            )?,
+        };
         Ok((
             run,
             checked,
@@ -125,6 +132,28 @@ impl Runner for Session<'_> {
                 _scratch: scratch,
             },
         ))
+    }
+
+    fn repeat(
+        &self,
+        options: &Options,
+        repetition: &Repetition,
+        clock: Clock,
+    ) -> Result<(Run, Checked), Exit> {
+        let plan = history::Plan::Repetition(repetition.clone());
+        match clock {
+            Clock::Virtual => self.simulate(|| {
+                let seed = world_seed(options.seed);
+                self.simulated
+                    .program
+                    .run_unsaved(options, &plan, seed, Repeat::Twice)
+            }),
+            Clock::Real => {
+                let scratch = scratch::create()?;
+                let tested = self.run_real(options, &plan, scratch.path(), None)?;
+                Ok((tested.run, tested.checked))
+            }
+        }
     }
 
     fn is_interrupted(&self) -> bool {
@@ -148,13 +177,56 @@ impl Runner for Session<'_> {
     fn on_trouble(&self, trouble: Trouble<Exit>) {
         note_real_time(match &trouble {
             Trouble::Error(error) => error.message(),
-            Trouble::Crash => "a node exits in the simulation; --virtual shows why",
-            Trouble::Unserved => "requests fail in the simulation; --virtual shows them",
+            Trouble::Crash => "a node crashes only in the simulation; --virtual shows why",
+            Trouble::Unserved => "requests fail only in the simulation; --virtual shows them",
         });
+    }
+
+    fn on_disturbance(&self) {
+        eprint_text(
+            "note: the official test has failed after delays that the simulation may have caused, so it runs again alone",
+        );
     }
 }
 
 impl Session<'_> {
+    /// Does work in virtual time, which must not delay an official run in real time.
+    fn simulate<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
+        if self.plan.clocks == Clocks::Both {
+            with_low_priority(work)
+        } else {
+            work()
+        }
+    }
+
+    /// Runs the program in real time. With `signals`, the run shows its progress only once the grader waits for it.
+    fn run_real(
+        &self,
+        options: &Options,
+        plan: &history::Plan,
+        directory: &Path,
+        signals: Option<&RunSignals>,
+    ) -> Result<CompletedTest, Exit> {
+        let dir = create_run_dir(Some(directory), options, "")?;
+        let (run, checked) = with_progress(interrupt::break_if_requested, |show| {
+            self.subject
+                .program
+                .run_real(options, plan, &dir, &mut |progress| match signals {
+                    Some(signals) if signals.is_cancelled() => ControlFlow::Break(()),
+                    Some(signals) if !signals.is_awaited() => interrupt::break_if_requested(),
+                    _ => show(progress),
+                })
+        })?;
+
+        Ok(CompletedTest {
+            labels: self.subject.labels(options, self.command(options.seed))?,
+            run,
+            checked,
+            saved: None,
+            dir,
+        })
+    }
+
     /// The name of the node or the program.
     pub(super) fn label(&self) -> String {
         self.subject.label(self.plan.runs[0].workload)
@@ -181,6 +253,10 @@ impl Session<'_> {
 
     /// Writes the files of all runs in a grade.
     pub(super) fn write(&self, grade: &Grade<Self>) -> Result<(), Exit> {
+        // It has replaced the logs of an earlier attempt, whose results would mislead.
+        if let Some(cancelled) = &grade.cancelled {
+            report(cancelled).write()?;
+        }
         self.write_attempt(&grade.attempt)?;
         if let Some(found) = grade.counterexample() {
             self.write_counterexample(found, grade.attempt.seed, SEARCH)?;

@@ -1,11 +1,12 @@
 //! Prints the grade of a challenge for people.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use quipu_harness::check::{FindingName, GoalName, ReadCheckName, Validity};
 use quipu_harness::history::ExtraRun;
-use quipu_harness::report::summary;
+use quipu_harness::report::summary::{self, LESSON_LABEL};
 use quipu_harness::run::placement::Promise;
 use quipu_harness::run::reliance::Reliance;
 use quipu_harness::text::counted;
@@ -16,6 +17,7 @@ use quipu_lessons::grade::challenge::{
 use super::session::{SEARCH, SLOW_STORE, Session, replay_command, report};
 use super::{Output, shrink};
 use crate::terminal::{Paint, print_field, print_line, print_text};
+use crate::test_flags::program_name;
 
 const OVERLOADED: &str = "The counter failed while this machine was overloaded, which can make its requests time out. \
                           Close other programs, or add --virtual.";
@@ -26,14 +28,19 @@ pub(super) struct Text<'a> {
     pub grade: &'a Grade<Session<'a>>,
 }
 
-impl Text<'_> {
-    /// Prints a section for each part of the challenge. Brief output has only those that have not passed.
+impl<'a> Text<'a> {
+    /// Prints a section for each part of the challenge. Brief output has only the runs that have not passed, and none
+    /// if there is a counterexample.
     pub(super) fn print_parts(&self) {
-        let Self { session, grade } = *self;
-        self.print_search();
+        let grade = self.grade;
+        if !self.is_brief() {
+            self.print_search();
+        } else if grade.counterexample().is_some() {
+            return;
+        }
 
-        // A counterexample is shorter than any shrunk run.
-        let mut should_shrink = grade.counterexample().is_none();
+        // A counterexample is shorter than any shrunk run. Brief output has its story at the end.
+        let mut should_shrink = grade.counterexample().is_none() && !self.is_brief();
         for executed in &grade.attempt.runs {
             let Part::Long(index) = executed.job.part else {
                 continue;
@@ -41,9 +48,8 @@ impl Text<'_> {
             if !self.is_brief() || executed.outcome() != Outcome::Passed {
                 self.print_run(index, executed);
             }
-            if should_shrink && executed.outcome() == Outcome::Failed {
-                let directory = session.directory(grade.attempt.seed).join("shrunk");
-                shrink::print_shortest(session.simulated, report(executed), &directory);
+            if should_shrink {
+                self.print_shrunk(executed);
             }
             should_shrink &= !executed.has_wrong_history();
         }
@@ -51,6 +57,50 @@ impl Text<'_> {
         if let Some(placement) = &grade.attempt.placement {
             self.print_placement(placement);
         }
+    }
+
+    /// Ends brief output with the story of the failure, so that it stays on the screen.
+    pub(super) fn print_story(&self) {
+        if !self.is_brief() {
+            return;
+        }
+        if self.grade.counterexample().is_some() {
+            print_line("");
+            return self.print_counterexample();
+        }
+        let Some(failed) = self.failed_run() else {
+            return;
+        };
+
+        let mut lines = summary::explanation(&failed.job.options, &failed.run, &failed.checked);
+        lines.retain(|line| !line.starts_with(LESSON_LABEL));
+        if !lines.is_empty() {
+            print_line("");
+        }
+        lines.into_iter().for_each(print_text);
+
+        if failed.job.part == Part::PlacedFault {
+            print_line("");
+            print_placed_fault(failed);
+        } else {
+            self.print_shrunk(failed);
+        }
+    }
+
+    /// Names the lesson about the cause of a refusal, or else the challenge's own page of the course.
+    pub(super) fn print_lesson(&self) {
+        let checked = match self.grade.counterexample() {
+            Some(found) => Some(&found.counterexample.checked),
+            None => self.failed_run().map(|failed| &failed.checked),
+        };
+        let cause = checked.and_then(|checked| checked.causes.first());
+        let topic = cause.map(|cause| cause.lesson).filter(|it| !it.is_empty());
+
+        let topic = topic.map_or_else(
+            || format!("--open {}", self.session.challenge),
+            str::to_owned,
+        );
+        print_field(LESSON_LABEL, format!("{} learn {topic}", program_name()));
     }
 
     /// Prints the lines that lead to the verdict.
@@ -122,20 +172,60 @@ impl Text<'_> {
     }
 
     fn print_search(&self) {
-        const PART: &str = "in short executions";
-        if let Some(found) = self.grade.counterexample() {
-            if !self.is_brief() {
-                self.print_heading(PART);
-                print_line("");
-            }
-            found.failure.lines().into_iter().for_each(print_text);
-        } else if !self.is_brief() && !self.coverage().is_empty() {
-            self.print_heading(PART);
+        let coverage = self.coverage();
+        if self.grade.counterexample().is_some() || !coverage.is_empty() {
+            self.print_heading("in short executions");
             print_line("");
-            for (index, clause) in self.coverage().iter().enumerate() {
-                print_field(if index == 0 { "searched" } else { "" }, clause);
-            }
         }
+        self.print_counterexample();
+        for (index, clause) in coverage.iter().enumerate() {
+            print_field(if index == 0 { "searched" } else { "" }, clause);
+        }
+    }
+
+    fn print_counterexample(&self) {
+        let Some(found) = self.grade.counterexample() else {
+            return;
+        };
+        let story = found.failure.lines();
+        story.iter().for_each(print_text);
+
+        // All nodes run the same program, so one mistake of each kind is enough.
+        let mut kinds = BTreeSet::new();
+        for mistake in self
+            .grade
+            .mistakes
+            .iter()
+            .filter(|it| kinds.insert(it.kind))
+        {
+            // An exit ends with the node's last line on stderr, which the story usually has too.
+            let mut text = mistake.to_string();
+            let last_line = text.lines().last().unwrap_or_default().trim();
+            if story.iter().any(|line| line.contains(last_line)) {
+                text = format!("{} {} there too", mistake.node, mistake.kind.description());
+            }
+            print_field("in real time", text);
+        }
+    }
+
+    fn print_shrunk(&self, executed: &Executed<Session<'_>>) {
+        if executed.outcome() == Outcome::Failed {
+            let directory = self
+                .session
+                .directory(self.grade.attempt.seed)
+                .join("shrunk");
+            shrink::print_shortest(self.session.simulated, report(executed), &directory);
+        }
+    }
+
+    /// Prints the summary of a run with its goals. Brief output leaves its explanation to [`Self::print_story`].
+    fn print_report(&self, executed: &Executed<Session<'_>>) {
+        let summarize = if self.is_brief() {
+            summary::results
+        } else {
+            summary::lines
+        };
+        report(executed).print_with_goals(summarize);
     }
 
     fn print_run(&self, index: usize, executed: &Executed<Session<'_>>) {
@@ -151,7 +241,7 @@ impl Text<'_> {
             print_text(text);
         }
         print_line("");
-        report(executed).print_with_goals();
+        self.print_report(executed);
     }
 
     fn print_placement(&self, placement: &Placement) {
@@ -173,18 +263,11 @@ impl Text<'_> {
         let Some(failed) = failed else {
             return print_field("searched", describe_success(placement));
         };
-        if !failed.run.interrupted {
-            let fault = failed.run.describe_placed_fault(&failed.job.options);
-            print_field(
-                "fails when",
-                fault
-                    .as_deref()
-                    .unwrap_or("requests have this timing, without any fault"),
-            );
-            shrink::print_story(report(failed));
+        if !self.is_brief() {
+            print_placed_fault(failed);
             print_line("");
         }
-        report(failed).print_with_goals();
+        self.print_report(failed);
     }
 
     /// Summarizes the parts of a challenge that has passed, in place of their own sections.
@@ -196,11 +279,12 @@ impl Text<'_> {
             print_field("short runs", describe_success(placement));
         }
         if let Some(first) = attempt.runs.first() {
-            let lines = summary::lines(&first.job.options, &first.run, &first.checked);
-            lines
-                .iter()
-                .filter(|line| line.starts_with("final reads "))
-                .for_each(print_text);
+            let lines = summary::results(&first.job.options, &first.run, &first.checked);
+            let has_faults = !first.job.options.nemesis.is_empty();
+            let is_shown = |line: &&String| {
+                line.starts_with("final reads ") || has_faults && line.starts_with("faults ")
+            };
+            lines.iter().filter(is_shown).for_each(print_text);
         }
 
         // Any node that answers at all meets these.
@@ -246,19 +330,20 @@ impl Text<'_> {
         }
     }
 
-    /// Prints Maelstrom's verdict beside Quipu's. Brief output has it only if the two differ.
+    /// Prints Maelstrom's verdict beside Quipu's. Brief output has it only if the two differ, or if it does not show the run.
     fn print_maelstrom(&self) {
         let outcome = self.grade.outcome();
         let Some(maelstrom) = self.grade.attempt.maelstrom() else {
             if outcome == Outcome::Failed && !self.is_brief() {
                 print_field(
                     "Maelstrom",
-                    "not run, because a short run has failed; --verbose runs the official test too",
+                    "not run to its end, because a short run has failed; --verbose completes the official test",
                 );
             }
             return;
         };
-        if outcome > Outcome::Failed || self.is_brief() && maelstrom == self.validity() {
+        let is_evident = maelstrom == self.validity() && self.grade.counterexample().is_none();
+        if outcome > Outcome::Failed || self.is_brief() && is_evident {
             return;
         }
 
@@ -318,6 +403,16 @@ impl Text<'_> {
         searched.flat_map(|it| it.coverage.clauses()).collect()
     }
 
+    /// The first run with the worst outcome, unless all have passed.
+    fn failed_run(&self) -> Option<&'a Executed<Session<'a>>> {
+        let attempt = &self.grade.attempt;
+        let failed = attempt
+            .runs
+            .iter()
+            .filter(|it| it.outcome() != Outcome::Passed);
+        failed.min_by_key(|it| Reverse(it.outcome()))
+    }
+
     fn validity(&self) -> Validity {
         match self.grade.outcome() {
             Outcome::Passed => Validity::Valid,
@@ -338,6 +433,21 @@ pub(super) fn reliance_sentence(classified: &Classified<Session<'_>>) -> String 
         Some(reliance) => reliance.sentence(&shown_by.run, &shown_by.checked),
         None => OVERLOADED.to_owned(),
     }
+}
+
+/// Prints the fault and the steps of a short run that has failed.
+fn print_placed_fault(failed: &Executed<Session<'_>>) {
+    if failed.run.interrupted {
+        return;
+    }
+    let fault = failed.run.describe_placed_fault(&failed.job.options);
+    print_field(
+        "fails when",
+        fault
+            .as_deref()
+            .unwrap_or("requests have this timing, without any fault"),
+    );
+    shrink::print_story(report(failed));
 }
 
 fn describe_success(placement: &Placement) -> String {

@@ -1,5 +1,6 @@
 //! The flags that select the user's program, and its runs in real time.
 
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -7,15 +8,14 @@ use std::time::Duration;
 use clap::Args;
 use quipu_harness::cause::{account_for_overload, check_run};
 use quipu_harness::check::Checked;
-use quipu_harness::history::{Options, Run, Workload};
+use quipu_harness::history::{Options, Plan, Progress, Run, Workload};
 use quipu_harness::report::store::RunDirectory;
-use quipu_harness::run::world_seed;
+use quipu_harness::run::{run, world_seed};
 use quipu_harness::world::lockstep::Program;
 use quipu_harness::world::process::{Launch, NodeNames, ProcessConfig, ProcessWorld};
 use quipu_harness::world::{network_config, seq_kv_model};
 use quipu_lessons::grade::challenge::Clock;
 
-use super::run_in_real_time;
 use crate::commands::read_text;
 use crate::course::project::Project;
 use crate::course::toolchain;
@@ -224,11 +224,13 @@ impl ProgramFlags {
         Some(args)
     }
 
-    /// Runs a test of child processes, in real time.
+    /// Runs a test of child processes, in real time. Reports progress to `watch`, which can end the run.
     pub(crate) fn run_real(
         &self,
         options: &Options,
+        plan: &Plan,
         dir: &RunDirectory,
+        watch: &mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
     ) -> Result<(Run, Checked), Exit> {
         let launch = self.launch()?;
         let directories = (dir.node_logs(), dir.node_files());
@@ -241,7 +243,7 @@ impl ProgramFlags {
             }
         })?;
 
-        let mut run = run_in_real_time(options, &mut world)?;
+        let mut run = run(options, plan, &mut world, watch).map_err(Exit::crash)?;
         let mut checked = check_run(options, &run);
         account_for_overload(options, world.cpu_samples(), &mut run, &mut checked);
         let checked = self.with_mistakes(&run, checked);

@@ -97,7 +97,9 @@ impl NodeUnderTest<'_> {
             return self.run_saved(saved, command, dir, repeat, interrupt::break_if_requested);
         }
 
-        let (run, checked) = self.program.run_real(options, &dir)?;
+        let (run, checked) = with_progress(interrupt::break_if_requested, |watch| {
+            self.program.run_real(options, &Plan::Random, &dir, watch)
+        })?;
         Ok(CompletedTest {
             labels: self.labels(options, command)?,
             run,
