@@ -16,6 +16,7 @@ use super::{
 /// option.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
+#[expect(clippy::struct_excessive_bools, reason = "the options are independent")]
 pub struct Options {
     /// The workload, which determines the operations and the checks.
     pub workload: Workload,

@@ -13,7 +13,7 @@ use super::{Action, CLIENT_TIMEOUT, Options, Run};
 /// The latency in milliseconds if requests overlap. Their messages to a store then overlap too.
 const OVERLAP_LATENCY: u64 = 20;
 
-/// The plan of a run that repeats the requests of another. It ends at the first request without an answer.
+/// The plan of a run that repeats the requests of another. It ends at the first exit or missing answer.
 #[derive(Clone, Debug)]
 pub struct Repetition {
     pub(crate) requests: Vec<RepeatedRequest>,

@@ -131,10 +131,12 @@ struct Runner<'a> {
     options: &'a Options,
     world: &'a mut dyn World,
     watch: &'a mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
-    /// True if the run must end now: `watch` has stopped it, or all nodes have exited.
+    /// True if the run must end now: `watch` has stopped it, or too many nodes have exited.
     interrupted: bool,
     /// The usual time for which a client waits for a reply.
     client_timeout: Duration,
+    /// The number of nodes whose exit ends the run.
+    exit_limit: usize,
     feed: Feed,
     /// The faults that are still to come, in order of time.
     faults: VecDeque<TimedFault>,
@@ -177,6 +179,7 @@ impl<'a> Runner<'a> {
             watch,
             interrupted: false,
             client_timeout: CLIENT_TIMEOUT,
+            exit_limit: options.node_count.into(),
             feed,
             faults: faults.into(),
             workers: Vec::new(),
@@ -453,9 +456,9 @@ impl<'a> Runner<'a> {
     /// Marks the open operations as indeterminate, stops the world and returns the record of the run.
     fn finish(mut self) -> Run {
         let ended = self.world.now();
-        let have_all_exited = self.world.have_all_exited();
-        let reason = if have_all_exited {
-            "its node has exited"
+        let has_crashed = self.has_crashed();
+        let reason = if has_crashed {
+            "the nodes have exited"
         } else {
             INTERRUPTED
         };
@@ -477,7 +480,7 @@ impl<'a> Runner<'a> {
             mistakes,
             stderr_tails: self.world.take_stderr_tails(),
             step_stderr: Vec::new(),
-            interrupted: self.interrupted && !have_all_exited,
+            interrupted: self.interrupted && !has_crashed,
             assumes_models: false,
             lacks_times: false,
             lacks_server_messages: !self.world.sees_server_messages(),
@@ -508,8 +511,12 @@ impl<'a> Runner<'a> {
         if let Some(arrival) = self.world.run_until(until) {
             self.receive(&arrival);
         }
-        self.interrupted |= self.world.have_all_exited();
+        self.interrupted |= self.has_crashed();
         self.report_progress();
+    }
+
+    fn has_crashed(&self) -> bool {
+        self.world.exited_count() >= self.exit_limit
     }
 
     /// Calls `watch`, and marks the run as interrupted if it returns `Break`.

@@ -93,9 +93,9 @@ pub trait World {
         false
     }
 
-    /// True if the process of every node has ended by itself.
-    fn have_all_exited(&self) -> bool {
-        false
+    /// The number of nodes whose process has ended by itself.
+    fn exited_count(&self) -> usize {
+        0
     }
 
     /// True if definite errors can be trusted in every workload. Otherwise the workload decides: Maelstrom treats them

@@ -554,8 +554,8 @@ impl World for ProcessWorld {
         !self.initialising.is_empty()
     }
 
-    fn have_all_exited(&self) -> bool {
-        self.nodes.iter().all(NodeSlot::has_exited)
+    fn exited_count(&self) -> usize {
+        self.nodes.iter().filter(|node| node.has_exited()).count()
     }
 
     fn has_ignored_node(&self) -> bool {
