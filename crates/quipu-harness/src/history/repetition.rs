@@ -35,10 +35,11 @@ pub(crate) struct RepeatedRequest {
 }
 
 impl Repetition {
-    /// The requests of a traced run, up to the last one that has failed, if any. Longer pauses are cut to `max_pause`.
+    /// The requests of a traced run, without those that begin after the last failure. Pauses are cut to `max_pause`.
     pub fn of(run: &Run, max_pause: Duration) -> Self {
-        let last_failed = run.history.iter().rposition(|op| !op.is_ok());
-        let history = &run.history[..last_failed.map_or(run.history.len(), |index| index + 1)];
+        let failed = run.history.iter().filter(|op| !op.is_ok());
+        let end = failed.map(|op| op.completed).max().unwrap_or(run.ended);
+        let history = &run.history[..run.history.partition_point(|op| op.invoked <= end)];
 
         let mut requests = Vec::new();
         let mut previous = run.began;

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use rustix::process::{Pid, test_kill_process};
 
 use crate::endings::interrupt;
-use crate::{TempDir, run};
+use crate::{Outcome, TempDir, run};
 
 const QUIPU: &str = env!("CARGO_BIN_EXE_quipu");
 const COUNTER: &str = include_str!("foreign_counters/counter.py");
@@ -40,6 +40,34 @@ fn assert_official_run_has_stopped(dir: &TempDir) {
         let id = log.lines().find_map(|line| line.strip_prefix("process "));
         let process = Pid::from_raw(id.unwrap().parse().unwrap()).unwrap();
         assert!(test_kill_process(process).is_err(), "{node} still runs");
+    }
+}
+
+/// Runs [`CHALLENGE`], and interrupts it at the first line on stderr that begins with `start`.
+fn interrupt_at(dir: &TempDir, start: &str) -> Outcome {
+    let mut child = Command::new(QUIPU)
+        .args(CHALLENGE.split(' '))
+        .current_dir(&dir.0)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+
+    let mut lines = Vec::new();
+    let mut is_interrupted = false;
+    for line in BufReader::new(child.stderr.take().unwrap()).lines() {
+        let line = line.unwrap();
+        if line.starts_with(start) && !std::mem::replace(&mut is_interrupted, true) {
+            interrupt(&child);
+        }
+        lines.push(line);
+    }
+
+    let output = child.wait_with_output().unwrap();
+    Outcome {
+        code: output.status.code(),
+        stdout: String::from_utf8(output.stdout).unwrap(),
+        stderr: lines.join("\n"),
     }
 }
 
@@ -93,21 +121,8 @@ fn on_a_terminal_a_refusal_ends_with_its_story_its_lesson_and_the_next_step() {
 #[ignore = "needs python3"]
 fn an_interrupted_challenge_ends_its_official_run() {
     let dir = write_counter("\"no mistake\"", "\"none\"");
-    let mut child = Command::new(QUIPU)
-        .args(CHALLENGE.split(' '))
-        .current_dir(&dir.0)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-
-    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
-    assert!(lines.any(|line| line.unwrap().starts_with("in real time")));
-    interrupt(&child);
-    lines.for_each(drop);
-
-    let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(130), "{output:?}");
+    let outcome = interrupt_at(&dir, "in real time");
+    assert_eq!(outcome.code, Some(130), "{outcome:?}");
     assert_official_run_has_stopped(&dir);
 }
 
@@ -134,6 +149,24 @@ fn a_crash_on_both_clocks_is_reported_without_the_official_run() {
         results["stats"]["count"].as_u64() < Some(100),
         "it ends with its nodes: {results:#}"
     );
+}
+
+/// The path after a refused swap needs two adds that overlap.
+#[test]
+#[ignore = "needs python3"]
+fn a_hang_that_only_the_simulation_has_does_not_count() {
+    let success = "== \"cas_ok\":\n            return\n";
+    let hang = "        if time.time() < 1.75e9:  # The simulated clock starts in 2023.\n            time.sleep(1000)\n";
+    let dir = write_counter(success, &[success, hang].concat());
+
+    let outcome = interrupt_at(&dir, "note: ");
+    assert!(
+        outcome
+            .stderr
+            .contains("requests fail only in the simulation"),
+        "{outcome:?}"
+    );
+    assert_eq!(outcome.code, Some(130), "{outcome:?}");
 }
 
 #[test]

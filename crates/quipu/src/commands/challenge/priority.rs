@@ -1,9 +1,9 @@
 //! Gives the official run priority over the simulation that runs beside it.
 
-/// The increase of the niceness. A process in real time then gets three times the CPU share of a simulated one. A larger
+/// The increase of the niceness. A process in real time then gets twice the CPU share of a simulated one. A larger
 /// value would starve the search on a machine that other programs keep busy.
 #[cfg(target_os = "linux")]
-const NICENESS: i32 = 5;
+const NICENESS: i32 = 3;
 
 /// Calls `work` on a thread with a lower priority, which the processes that it starts inherit. The thread is a new one,
 /// because raising a priority again needs privileges.
