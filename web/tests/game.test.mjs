@@ -33,7 +33,7 @@ const ATTACKS = {
   maximum: ["+1 at n0, +1 at n1, Check", "n0 shows 1, but should show 2."],
   "g-counter": ["+1 at n0, Drop 1, Check", "n1 shows 0, but should show 1."],
   implement: ["+1 at n0, Check", "n0 shows 0, but should show 1."],
-  laws: ["+1 at n0, Check", "n0 shows 7e119, but should show 1."],
+  laws: ["+1 at n0, Check", "n0 shows 8e118, but should show 1."],
   "pn-counter": ["+1 at n0, Timer at n0, Deliver 1, −1 at n0, Check", "n0 shows 1, but should show 0."],
   gossip: ["+1 at n0, Check", "n2 shows 0, but should show 1."],
   retries: ["+1 at n0, Deliver 1, Deliver 2, Deliver 3, Drop 4, Check", "n0 shows 2, but should show 1."],

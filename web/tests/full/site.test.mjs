@@ -70,7 +70,7 @@ test("the scene of each counter goes wrong, but not with the solution", async ()
   for (const { name, title, options, cluster } of readTasks()) {
     if (!options.workload.endsWith("counter") || cluster.program) continue;
     await open(page, `task/${name}`, title);
-    const wrong = page.locator(".cluster .wrong");
+    const wrong = page.locator(".cluster .wrong:visible");
     await wrong.first().waitFor();
     await page.getByRole("button", { name: "Solution", exact: true }).click();
     await wrong.first().waitFor({ state: "detached" });
