@@ -219,7 +219,7 @@ impl Application {
         // depends on the latency of a write, which depends on their number. Iterate towards the fixed point.
         let writes = 1.0 - self.reads;
         let mut changes = predict(mechanism, &setup, &load);
-        let mut writers = self.clients;
+        let mut previous_clients = self.clients;
         for _ in 0..20 {
             let write_ms = writes * changes.latency_ms;
             let share = write_ms / (write_ms + self.reads * read_ms).max(1e-9);
@@ -230,11 +230,11 @@ impl Application {
                 reason = "at most `self.clients`"
             )]
             let clients = writer_count as u32;
-            if clients == writers {
+            if clients == previous_clients {
                 break;
             }
 
-            writers = clients;
+            previous_clients = clients;
             changes = predict(
                 mechanism,
                 &setup,
