@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 
 import { program as installed } from "../../npm/tests/programs.js";
+import { Store } from "../engine/manual/store.js";
 import { readTasks } from "../site/tasks.mjs";
 import { calls, download, startPython } from "./engine.mjs";
 import { compare, inFolder, run } from "./native.mjs";
@@ -104,6 +105,22 @@ test("errors of services can be caught, and a timeout leaves open what happened"
     { codes: ["key-does-not-exist", "key-does-not-exist", "ok", "precondition-failed"], both: [1, 5] });
   const slow = await calls.cluster(javascript(source), { nodeCount: 1, seed: 1, latency: 800, until: 9000, actions });
   assert.deepEqual(slow.states.find(({ node, state }) => node === "n0" && state.codes).state.codes, Array(4).fill("timeout"));
+});
+
+test("a refused swap has Maelstrom's text", async () => {
+  const source = `async function node(event, cx) {
+    if (event.type !== "add") return;
+    await cx.write("x", { a: [1, null] });
+    cx.state.text = await cx.cas("x", "old", 3).catch((error) => error.message);
+  }`;
+  const actions = [{ at: 1, node: "n0", request: { type: "add", delta: 1 } }];
+  const { states } = await calls.cluster(javascript(source), { nodeCount: 1, seed: 1, latency: 5, until: 500, actions });
+  const text = 'current value {"a" [1 nil]} is not "old"';
+  assert.equal(states.filter(({ node }) => node === "n0").at(-1).state.text, text);
+
+  const byHand = new Store();
+  byHand.serve("n0", { type: "write", key: "x", value: { a: [1, null] } }, false);
+  assert.equal(byHand.serve("n0", { type: "cas", key: "x", from: "old", to: 3 }, false).text, text);
 });
 
 test("the last persisted value is there after a crash", async () => {

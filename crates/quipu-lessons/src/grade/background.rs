@@ -49,6 +49,13 @@ impl<'a> Exchange<'a> {
         }
     }
 
+    /// True if it was sent after another one on the same link, and has ended before it.
+    fn overtakes(&self, other: &Self) -> bool {
+        (self.sent.from, self.sent.to) == (other.sent.from, other.sent.to)
+            && self.sent.id > other.sent.id
+            && self.at() < other.at()
+    }
+
     fn is_read(&self) -> bool {
         matches!(self.seen, Some(seen) if matches!(seen.request, KvRequest::Read { .. }))
     }
@@ -151,6 +158,16 @@ fn needed(exchanges: &[Exchange<'_>], history: &[Operation], marked: Time) -> BT
             needed.insert(exchange.sent.id);
         }
     }
+
+    // An overtaken request, such as a fence that nobody waits for, may arrive only after its client's reply.
+    let shown: Vec<_> = exchanges
+        .iter()
+        .filter(|it| it.is_foreground && it.seen.is_some() && needed.contains(&it.sent.id))
+        .collect();
+    let overtaken = exchanges.iter().filter(|earlier| {
+        earlier.is_foreground && !earlier.is_read() && shown.iter().any(|it| it.overtakes(earlier))
+    });
+    needed.extend(overtaken.map(|it| it.sent.id));
 
     // Each action is a node with the time at which it answers a read or sends a change.
     let reads = history.iter().filter(|op| op.action == Action::Read);

@@ -10,6 +10,7 @@ use quipu_harness::model_check::Counterexample;
 use quipu_harness::report::page::{self, PageData, RunLabels};
 use quipu_harness::report::summary::{self, MISTAKE_LABEL, STDERR_LABEL};
 use quipu_harness::text::{counted, printable};
+use quipu_node::Time;
 use serde::Serialize;
 
 use super::background::remove_background;
@@ -33,8 +34,8 @@ const MAX_ERROR_LINES: usize = 40;
 /// The maximum number of other lines of stderr that are printed. Many libraries log each message.
 const MAX_LOG_LINES: usize = 12;
 
-/// The length from which a gap before a client's request is a quiet time. Steps at its edges shorten it a little.
-const MIN_QUIET_TIME: Duration = Duration::from_secs(9);
+/// The length from which a span without requests is a quiet time, even if no final read follows it.
+const MIN_QUIET_TIME: Duration = Duration::from_secs(10);
 
 /// A short failing run: a counterexample of the search, or a test run that was shrunk.
 #[derive(Clone, Debug, Serialize)]
@@ -130,7 +131,7 @@ impl Failure {
         checked: &Checked,
         steps: &Steps,
         marked: Option<Mark>,
-        reword: fn(&Run, &mut [Sentence]),
+        reword: fn(&Run, &mut Vec<Sentence>),
     ) -> Self {
         let summary = summary::lines(options, &run, checked);
         let inputs = inputs(&run);
@@ -248,22 +249,33 @@ impl Failure {
 ///
 /// A quiet time has one wording without its length. That differs between tasks and nodes, and only ensures that a slow
 /// node does not look wrong.
-fn reword_gaps(run: &Run, sentences: &mut [Sentence]) {
+fn reword_gaps(run: &Run, sentences: &mut Vec<Sentence>) {
     let mut previous = run.began;
-    for sentence in sentences {
-        let Some(at) = sentence.at else { continue };
+    let mut told = BTreeSet::new();
+    sentences.retain_mut(|sentence| {
+        let Some(at) = sentence.at else { return true };
         let length = at.since(std::mem::replace(&mut previous, at));
         if sentence.kind != SentenceKind::Gap {
-            continue;
+            return true;
         }
 
-        let mut requests = run.history.iter().filter(|op| op.invoked == at);
-        sentence.text = if requests.any(|op| op.is_final || length >= MIN_QUIET_TIME) {
-            "the nodes get ample time to catch up".into()
-        } else {
-            format!("{:.1} s pass", length.as_secs_f64())
+        let Some(end) = end_of_quiet_time(run, at) else {
+            sentence.text = format!("{:.1} s pass", length.as_secs_f64());
+            return true;
         };
-    }
+        sentence.text = "the nodes get ample time to catch up".into();
+        told.insert(end)
+    });
+}
+
+/// The end of the quiet time that includes a moment, if one does.
+fn end_of_quiet_time(run: &Run, at: Time) -> Option<Time> {
+    let next = run.history.iter().position(|op| op.invoked >= at)?;
+    let began = run.history[..next].iter().map(|op| op.completed).max()?;
+
+    let next = &run.history[next];
+    let is_quiet = next.is_final || next.invoked.since(began) >= MIN_QUIET_TIME;
+    (began < at && is_quiet).then_some(next.invoked)
 }
 
 /// The verdict on a counterexample with its cause, and its marked step. A step after which a node's value is certainly
@@ -354,7 +366,7 @@ fn step_lines(steps: &[&Line]) -> Vec<String> {
     let count: usize = others.map(|stderr| stderr.lines.len()).sum();
     if count > 0 {
         let count = counted(count, "more line");
-        lines.push(format!("  (the page has {count} of stderr)"));
+        lines.push(format!("  ({count} of stderr)"));
     }
     lines
 }

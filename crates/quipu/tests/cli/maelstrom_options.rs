@@ -99,3 +99,19 @@ fn only_options_without_effect_get_a_warning() {
         assert!(outcome.stderr.contains(warning), "{args}: {outcome:?}");
     }
 }
+
+#[test]
+fn a_number_after_n_names_one_node_and_gets_a_hint() {
+    let dir = TempDir::new();
+    for (flags, has_hint) in [
+        ("-n 5", true),
+        ("-n 5 --node-count 1", false),
+        ("-n 5 -n 6", false),
+        ("-n five", false),
+    ] {
+        let outcome = dir.quipu(&format!("test -w echo --time-limit 1 --seed 1 {flags}"));
+        assert_eq!(outcome.code, Some(0), "{flags}: {outcome:?}");
+        let hint = "for 5 nodes, use --node-count 5";
+        assert_eq!(outcome.stderr.contains(hint), has_hint, "{outcome:?}");
+    }
+}

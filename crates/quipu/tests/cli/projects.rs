@@ -2,8 +2,11 @@
 
 mod algorithms;
 mod commands;
+mod error_texts;
 mod exercises;
 mod habits;
+mod marks;
+mod stderr;
 mod stories;
 mod verdicts;
 

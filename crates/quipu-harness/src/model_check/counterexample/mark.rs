@@ -98,9 +98,9 @@ impl Failure {
         if let Some(stale) = self.stale_answer(index) {
             return Some(stale);
         }
-        if self.observations_during(index).next().is_none() {
+        let Some((last_answer, _)) = self.observations_during(index).last() else {
             return self.reply(read);
-        }
+        };
 
         let (replied, Reply::Counter(sum)) = read.reply.as_ref()? else {
             return None;
@@ -110,14 +110,47 @@ impl Failure {
             self.only_wrong_change(&account)
                 .or_else(|| self.only_unstored_add(&account, read.invoked))
         });
-        of_account.or_else(|| self.misread(read))
+        of_account
+            .or_else(|| self.misread(read))
+            .or_else(|| self.early_acknowledgement(read, last_answer.at))
+    }
+
+    /// The first acknowledgement before a read of an add whose node has changed no store until this time.
+    fn early_acknowledgement(&self, read: &Call, until: Time) -> Option<Mark> {
+        let has_stored = |add: &Call| {
+            self.observations().any(|(event, seen)| {
+                seen.changed
+                    && event.to == Endpoint::Node(add.node)
+                    && (add.invoked..=until).contains(&event.at)
+            })
+        };
+        let calls = self.cluster.calls.iter();
+        let mut adds = calls.filter(|it| it.result() == Some(&Reply::AddOk) && it.precedes(read));
+        self.reply(adds.find(|add| !has_stored(add))?)
+    }
+
+    /// The index of a read from a store, before the final ones, that lacks an acknowledged add.
+    fn incomplete_early_read(&self) -> Option<usize> {
+        let is_incomplete = |(index, call): &(usize, &Call)| {
+            let acknowledged: i128 = self.cluster.acknowledged(call.invoked).sum();
+            matches!(call.result(), Some(Reply::Counter(sum)) if *sum < acknowledged)
+                && self.observations_during(*index).next().is_some()
+        };
+        let has_ended_early = !self.cluster.calls.iter().any(|call| call.is_final);
+        let mut calls = self.cluster.calls.iter().enumerate();
+        let (index, _) = calls.rfind(is_incomplete).filter(|_| has_ended_early)?;
+        Some(index)
     }
 
     fn mark_wrong_result(&self, nodes: &mut Nodes<'_>) -> Result<Option<Mark>, Halt> {
         let account = self
             .wrong_sum()
             .and_then(|(_, sum, _)| self.account(self.cluster.stamp(), |total| total == sum));
-        let evident = (account.as_ref().and_then(|it| self.doubled_add(it)))
+        let of_account = account.as_ref().and_then(|account| {
+            self.doubled_add(account)
+                .or_else(|| self.only_overwrite(account))
+        });
+        let evident = of_account
             .or_else(|| self.overtaken_read())
             .or_else(|| self.stale_answer(self.wrong_final_read()?))
             .or_else(|| self.misread(&self.cluster.calls[self.wrong_final_read()?]));
@@ -139,8 +172,12 @@ impl Failure {
         if has_values {
             return Ok(None);
         }
-        let decisive = self.mark_decisive_step(nodes, account.as_ref())?;
-        Ok(decisive.or_else(|| {
+        let decisive = match self.mark_decisive_step(nodes, account.as_ref()) {
+            Err(Halt::Limit(_)) => None,
+            decisive => decisive?,
+        };
+        let of_read = || self.mark_missed_add(self.incomplete_early_read()?);
+        Ok(decisive.or_else(of_read).or_else(|| {
             let account = account.as_ref()?;
             self.only_wrong_change(account)
                 .or_else(|| self.only_unstored_add(account, self.cluster.stamp()))
@@ -160,6 +197,13 @@ impl Failure {
         let is_excess = acceptable.contains(sum.saturating_sub(amount))
             || bounds.all(|bound| sum.cmp(bound) == amount.cmp(&0));
         is_excess.then(|| self.step(first.at).proving(Mistake::DoubledAdd(amount)))
+    }
+
+    /// The write that loses an add, if all other changes of the sum are right. It needs no reruns.
+    fn only_overwrite(&self, account: &Account) -> Option<Mark> {
+        let mark = self.only_wrong_change(account)?;
+        let is_overwrite = matches!(mark.mistake, Some(Mistake::Overwrite));
+        (is_overwrite && !account.stored.is_empty()).then_some(mark)
     }
 
     /// The change of the sum that no add explains, if there is exactly one.

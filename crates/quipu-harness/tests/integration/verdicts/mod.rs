@@ -11,6 +11,7 @@ mod central;
 mod challenges;
 mod counters;
 mod echo;
+mod error_texts;
 mod g_set;
 mod kafka;
 mod lin_kv;

@@ -112,3 +112,46 @@ fn an_old_acknowledgement_is_marked_instead_of_a_lost_message() {
     fs::write(dir.path("p/node.py"), ACKNOWLEDGED_TOTALS).unwrap();
     assert_explains(&refusal(&dir), "sends n0: ack", None);
 }
+
+/// An OR-Set that sends its adds and removals only to a peer that shows other elements.
+const COMPARED_ELEMENTS: &str = r#"
+adds, removed = {}, set()
+
+def elements():
+    return sorted({element for tag, element in adds.items() if tag not in removed}, key=str)
+
+async def node(event, cx):
+    match event["type"]:
+        case "start" | "timer":
+            for peer in cx.peers:
+                cx.send(peer, {"type": "shown", "elements": elements()})
+            cx.after(150, "tell")
+        case "shown" if event["elements"] != elements():
+            cx.send(event["from"], {"type": "merge", "adds": adds, "removed": sorted(removed)})
+        case "merge":
+            adds.update(event["adds"])
+            removed.update(event["removed"])
+        case "add":
+            tag = f"{cx.me}-{len(adds)}"
+            adds[tag] = event["element"]
+            cx.reply(event, {"type": "add_ok", "added": [tag], "removed": []})
+        case "remove":
+            tags = [tag for tag in adds if adds[tag] == event["element"] and tag not in removed]
+            removed.update(tags)
+            cx.reply(event, {"type": "remove_ok", "added": [], "removed": tags})
+        case "read":
+            cx.reply(event, {"type": "read_ok", "value": elements()})
+"#;
+
+#[test]
+#[ignore = "needs python3"]
+fn a_set_that_takes_equal_elements_for_equal_states_is_told_so() {
+    let dir = TempDir::new();
+    quipu(&dir, "new or-set --lang python p");
+    fs::write(dir.path("p/node.py"), COMPARED_ELEMENTS).unwrap();
+
+    let outcome = quipu(&dir, "check p --seeds 1");
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    let reason = "may still know different changes";
+    assert!(outcome.stdout.contains(reason), "{outcome:?}");
+}
