@@ -25,9 +25,18 @@ const NO_MARK: &str = "(no mark)";
 
 /// The starter of `tick-only` is only too slow. The others with a mark on a request go wrong in its handler.
 const STARTERS: &[Claim] = &[
-    ("lost-update", "n0 writes 1 to key sum in seq-kv, which replaces 2"),
-    ("stale-reads", "n1 reads key sum, and seq-kv answers that the key has no value yet, although"),
-    ("compare-and-swap", "n0 writes 1 to key sum in lin-kv, which replaces 2"),
+    (
+        "lost-update",
+        "n0 writes 1 to key sum in seq-kv, which replaces 2",
+    ),
+    (
+        "stale-reads",
+        "n1 reads key sum, and seq-kv answers that the key has no value yet, although",
+    ),
+    (
+        "compare-and-swap",
+        "n0 writes 1 to key sum in lin-kv, which replaces 2",
+    ),
     ("maximum", "n1 sends n0: merge 2"),
     ("g-counter", "is duplicated: added 1"),
     ("implement", "asks n0 to add 1"),
@@ -49,24 +58,60 @@ const STARTERS: &[Claim] = &[
 
 /// The wrong algorithms of the matrix of verdicts, other than the starters of tasks.
 const ALGORITHMS: &[Claim] = &[
-    ("4: starter", "n0 writes 1 to key sum in seq-kv, which replaces 2"),
+    (
+        "4: starter",
+        "n0 writes 1 to key sum in seq-kv, which replaces 2",
+    ),
     ("4: reply before the swap", "n0 crashes"),
-    ("4: batch acknowledges too much", "n0 tells c9 that the add is done"),
-    ("4: start writes 0", "writes 0 to key sum in seq-kv, which replaces"),
-    ("4: start writes 0 if missing", "writes 0 to key sum in seq-kv, which replaces"),
+    (
+        "4: batch acknowledges too much",
+        "n0 tells c9 that the add is done",
+    ),
+    (
+        "4: start writes 0",
+        "writes 0 to key sum in seq-kv, which replaces",
+    ),
+    (
+        "4: start writes 0 if missing",
+        "writes 0 to key sum in seq-kv, which replaces",
+    ),
     ("4: 10 swaps at most", "n0 tells c6 that the add is done"),
     ("4: 40 swaps at most", "n0 tells c6 that the add is done"),
-    ("4: rival's swap taken for its own", "n0 tells c6 that the add is done"),
-    ("4: five reads without a fence", "n1 reads key sum, and seq-kv answers that the key has no value yet, although"),
-    ("4: read fails on a missing key", "n0 reads key sum, and seq-kv answers that the key has no value"),
-    ("4: swap of a read changes nothing", "and seq-kv accepts, although"),
+    (
+        "4: rival's swap taken for its own",
+        "n0 tells c6 that the add is done",
+    ),
+    (
+        "4: five reads without a fence",
+        "n1 reads key sum, and seq-kv answers that the key has no value yet, although",
+    ),
+    (
+        "4: read fails on a missing key",
+        "n0 reads key sum, and seq-kv answers that the key has no value",
+    ),
+    (
+        "4: swap of a read changes nothing",
+        "and seq-kv accepts, although",
+    ),
     ("g-counter: merge overwrites", "n1 sends n0: merge"),
     ("pn-counter: merge overwrites", "n1 sends n0: merge"),
     ("pn-counter: merge skips equal sums", "n1 sends n0: merge"),
-    ("or-set: merge restores what was removed", "n1 sends n0: merge"),
-    ("mv-register: merge restores what was removed", "n0 sends n1: merge"),
-    ("cart: merge restores what was removed", "n1 sends n0: merge"),
-    ("text: merge restores what was removed", "n0 sends n1: merge"),
+    (
+        "or-set: merge restores what was removed",
+        "n1 sends n0: merge",
+    ),
+    (
+        "mv-register: merge restores what was removed",
+        "n0 sends n1: merge",
+    ),
+    (
+        "cart: merge restores what was removed",
+        "n1 sends n0: merge",
+    ),
+    (
+        "text: merge restores what was removed",
+        "n0 sends n1: merge",
+    ),
 ];
 
 /// The names in `flawed_counter.py`.
@@ -77,21 +122,42 @@ const FLAWS: &[Claim] = &[
     ("forgets to answer", NO_MARK),
     ("pauses and gives up", "n0 tells c6 that the add is done"),
     ("swaps twice", "from 1 to 2, and seq-kv accepts"),
-    ("never clears its pending sum", "from 1 to 4, and seq-kv accepts"),
+    (
+        "never clears its pending sum",
+        "from 1 to 4, and seq-kv accepts",
+    ),
     ("reads its own last sum", "n1 tells c7 that the value is 0"),
-    ("does not await its fence", "(this overtakes n1's earlier `write fence-n1"),
+    (
+        "does not await its fence",
+        "(this overtakes n1's earlier `write fence-n1",
+    ),
 ];
 
 /// The built-in nodes that the search refuses.
 const BUILT_IN: &[Claim] = &[
-    ("lossy", "n0 writes 1 to key counter in seq-kv, which replaces 2"),
-    ("cas", "n1 reads key counter, and seq-kv answers that the key has no value yet, although"),
-    ("keys", "n1 reads key total-n0, and seq-kv answers that the key has no value yet, although"),
+    (
+        "lossy",
+        "n0 writes 1 to key counter in seq-kv, which replaces 2",
+    ),
+    (
+        "cas",
+        "n1 reads key counter, and seq-kv answers that the key has no value yet, although",
+    ),
+    (
+        "keys",
+        "n1 reads key total-n0, and seq-kv answers that the key has no value yet, although",
+    ),
     ("gossip", "n1 crashes"),
     ("full-state", "n0 crashes"),
     ("leader-lossy", "n1 sends n0: custom [52"),
-    ("cas --fence identity", "n1 reads key counter, and seq-kv answers that the key has no value yet, although"),
-    ("cas --fence fresh --blind-retry", "from 1 to 2, and seq-kv accepts"),
+    (
+        "cas --fence identity",
+        "n1 reads key counter, and seq-kv answers that the key has no value yet, although",
+    ),
+    (
+        "cas --fence fresh --blind-retry",
+        "from 1 to 2, and seq-kv accepts",
+    ),
     ("lossy-kafka", "to key log-0 in lin-kv, which replaces"),
     ("or-set --without context", "asks n0 to remove 7"),
     ("cart --without additions", "asks n1: add_item"),
