@@ -92,7 +92,7 @@ pub(super) fn check_runs<R: Runner>(
         };
         match Executed::by(runner, job) {
             Ok(real) if real.outcome() >= Outcome::Failed && !is_overloaded(&real.checked) => {
-                *worst = real
+                *worst = real;
             }
             _ if worst.outcome() == Outcome::Crashed => return Err(Trouble::Crash),
             _ => return Err(Trouble::Unserved),
