@@ -34,7 +34,7 @@ pub use options::{
     Concurrency, Delivery, LatencyDistribution, Named, NemesisKind, OptionError, OptionErrorKind,
     Options, ParseConcurrencyError, SeqKv, UnknownName,
 };
-pub use repetition::Repetition;
+pub use repetition::RepeatedRun;
 pub use run::{Phase, Plan, Progress, Run, Script, ScriptedOperation, TimedFault};
 pub(crate) use run::{first_client, per_operation};
 pub use scripted_fault::{ParseFaultError, ScriptedFault};

@@ -15,7 +15,7 @@ const OVERLAP_LATENCY: u64 = 20;
 
 /// The plan of a run that repeats the requests of another. It ends at the first exit or missing answer.
 #[derive(Clone, Debug)]
-pub struct Repetition {
+pub struct RepeatedRun {
     pub(crate) requests: Vec<RepeatedRequest>,
     /// The nodes that got a stale answer. `seq-kv` gives them their oldest states, and the others its newest one.
     pub(crate) lagging: BTreeSet<u16>,
@@ -23,7 +23,7 @@ pub struct Repetition {
     pub timeout: Duration,
 }
 
-/// One request of a [`Repetition`].
+/// One request of a [`RepeatedRun`].
 #[derive(Clone, Debug)]
 pub(crate) struct RepeatedRequest {
     pub(crate) node: u16,
@@ -34,7 +34,7 @@ pub(crate) struct RepeatedRequest {
     pub(crate) pause: Duration,
 }
 
-impl Repetition {
+impl RepeatedRun {
     /// The requests of a traced run, without those that begin after the last failure. Pauses are cut to `max_pause`.
     pub fn of(run: &Run, max_pause: Duration) -> Self {
         let failed = run.history.iter().filter(|op| !op.is_ok());

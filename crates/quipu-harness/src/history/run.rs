@@ -8,7 +8,7 @@ use quipu_node::Time;
 use quipu_sim::{Fault, NetworkStats, TraceEvent};
 use serde::{Deserialize, Serialize};
 
-use super::{Action, Bodies, Import, Mistake, Operation, Repetition, StderrTail, StepStderr};
+use super::{Action, Bodies, Import, Mistake, Operation, RepeatedRun, StderrTail, StepStderr};
 
 /// The operations and faults of a run: drawn from a seed, or scripted.
 #[derive(Clone, Debug)]
@@ -20,7 +20,7 @@ pub enum Plan {
     /// Exactly these operations and faults. All operations must belong to the workload.
     Script(Script),
     /// Only the requests of an earlier run, without faults or further reads.
-    Repetition(Repetition),
+    Repeated(RepeatedRun),
 }
 
 /// A scripted run: operations, faults and final reads.

@@ -62,7 +62,7 @@ pub fn run(
             script.faults.clone(),
             script.final_reads.clone(),
         ),
-        Plan::Repetition(_) => (Feed::Script(VecDeque::new()), Vec::new(), Vec::new()),
+        Plan::Repeated(_) => (Feed::Script(VecDeque::new()), Vec::new(), Vec::new()),
     };
 
     let mut runner = Runner::new(options, world, feed, faults, watch);
@@ -70,7 +70,7 @@ pub fn run(
         let mistakes = runner.world.finish();
         return Err(SetupError { mistakes, kind });
     }
-    if let Plan::Repetition(repetition) = plan {
+    if let Plan::Repeated(repetition) = plan {
         runner.repeat(repetition);
         return Ok(runner.finish());
     }

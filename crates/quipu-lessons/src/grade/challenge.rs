@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::thread::{self, Scope};
 
 use quipu_harness::check::Checked;
-use quipu_harness::history::{Challenge, Options, Repetition, Run};
+use quipu_harness::history::{Challenge, Options, RepeatedRun, Run};
 use quipu_harness::model_check::Spec;
 use quipu_harness::run::placement::FaultSearch;
 use quipu_harness::run::reliance::Reliance;
@@ -50,7 +50,7 @@ pub trait Runner: Sized + Sync {
     fn repeat(
         &self,
         options: &Options,
-        repetition: &Repetition,
+        repetition: &RepeatedRun,
         clock: Clock,
     ) -> Result<(Run, Checked), Self::Error>;
 
@@ -185,11 +185,11 @@ struct Grader<'scope, 'env, R: Runner> {
     /// The official run that has begun, until an attempt takes its result.
     official: Option<ConcurrentRun<'scope, R>>,
     /// The class of a counter, if it was determined during the official run.
-    class: Option<Class<R>>,
+    class: Option<Classification<R>>,
 }
 
 /// The value of [`Grade::reliance`].
-type Class<R> = Result<Option<Classified<R>>, <R as Runner>::Error>;
+type Classification<R> = Result<Option<Classified<R>>, <R as Runner>::Error>;
 
 /// A result, unless the simulation cannot be trusted.
 type Trusted<T, R> = Result<T, Trouble<<R as Runner>::Error>>;
@@ -548,7 +548,7 @@ impl<R: Runner> Grader<'_, '_, R> {
     }
 
     /// Finds out what a counter relies on.
-    fn classify(&self, seed: u64) -> Class<R> {
+    fn classify(&self, seed: u64) -> Classification<R> {
         let mut last = None;
         let reliance = Reliance::find(seed, &mut |options| {
             self.run_short(Part::Reliance, options, true, &mut last)

@@ -1,13 +1,13 @@
-//! Plays a [`Repetition`].
+//! Plays a [`RepeatedRun`].
 
 use quipu_sim::Staleness;
 
 use super::Runner;
-use crate::history::{Answer, Phase, Repetition};
+use crate::history::{Answer, Phase, RepeatedRun};
 
 impl Runner<'_> {
     /// Sends the requests in their order, until one has no answer or a node exits. Each keeps its index in the history.
-    pub(super) fn repeat(&mut self, repetition: &Repetition) {
+    pub(super) fn repeat(&mut self, repetition: &RepeatedRun) {
         self.client_timeout = repetition.timeout;
         self.exit_limit = 1;
         for node in 0..self.options.node_count {

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use quipu_harness::check::{Cause, Checked, FindingName, GoalName};
-use quipu_harness::history::{Mistake, Operation, Repetition, Run};
+use quipu_harness::history::{Mistake, Operation, RepeatedRun, Run};
 use quipu_harness::model_check::Counterexample;
 
 use super::result::has_exit;
@@ -34,7 +34,7 @@ pub(super) fn check_counterexample<R: Runner>(
     } else {
         SHORT_WAIT
     };
-    let mut repetition = Repetition::of(&counterexample.run, max_pause);
+    let mut repetition = RepeatedRun::of(&counterexample.run, max_pause);
     let options = repetition.options(&counterexample.options);
 
     // If the simulation serves these requests, the failure needs the search's faults or its order of messages.

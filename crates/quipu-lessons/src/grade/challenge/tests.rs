@@ -186,14 +186,14 @@ impl Runner for Program {
     fn repeat(
         &self,
         options: &Options,
-        repetition: &Repetition,
+        repetition: &RepeatedRun,
         clock: Clock,
     ) -> Result<(Run, Checked), ()> {
         self.record(Call::Repeat(clock));
         run_node(
             self.node_on(clock),
             options,
-            &history::Plan::Repetition(repetition.clone()),
+            &history::Plan::Repeated(repetition.clone()),
         )
     }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use quipu_harness::check::Checked;
-use quipu_harness::history::{self, Challenge, ExtraRun, Options, Repetition, Run};
+use quipu_harness::history::{self, Challenge, ExtraRun, Options, RepeatedRun, Run};
 use quipu_harness::model_check::{Limits, Spec};
 use quipu_harness::report::store::RunDirectory;
 use quipu_harness::run::program::Scratch;
@@ -137,10 +137,10 @@ impl Runner for Session<'_> {
     fn repeat(
         &self,
         options: &Options,
-        repetition: &Repetition,
+        repetition: &RepeatedRun,
         clock: Clock,
     ) -> Result<(Run, Checked), Exit> {
-        let plan = history::Plan::Repetition(repetition.clone());
+        let plan = history::Plan::Repeated(repetition.clone());
         match clock {
             Clock::Virtual => self.simulate(|| {
                 let seed = world_seed(options.seed);
