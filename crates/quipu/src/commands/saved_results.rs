@@ -102,7 +102,8 @@ fn validity(result: &Json) -> Validity {
 
 /// The reasons for a verdict other than valid.
 fn reasons(results: &Json, dir: &Path) -> Vec<String> {
-    if validity(results) == Validity::Valid {
+    // The story of a counterexample ends with its result.
+    if validity(results) == Validity::Valid || is_counterexample(dir) {
         return Vec::new();
     }
     let list = |name: &str| results[name].as_array().into_iter().flatten();
