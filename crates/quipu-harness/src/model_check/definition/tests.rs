@@ -56,7 +56,7 @@ fn every_answer_of_the_simulated_store_is_among_those_of_maelstroms_rule() {
         for rpc in served(SeqKvModel::Strict, 3, 25, &mut rng).all {
             let mut next = BTreeMap::new();
             for store in &stores {
-                for state in store.distinct_states(rpc.node, &rpc.request) {
+                for state in store.distinct_states(rpc.node, &rpc.request, false) {
                     let mut after = store.clone();
                     let served = after.serve(rpc.node, rpc.packet, &rpc.request, state);
                     if Some(served.answer) == rpc.answer {
