@@ -356,7 +356,10 @@ impl ChallengeCommand {
             return Ok(());
         };
 
-        let hint = if arg.parse::<BuiltIn>().is_ok() {
+        let hint = if let Some(bin) = &self.program.bin {
+            let bin = bin.display();
+            format!("the program's arguments follow `--`, as in --bin {bin} -- {arg}")
+        } else if arg.parse::<BuiltIn>().is_ok() {
             format!("select the built-in node with --node {arg}, or a program with --bin")
         } else {
             format!("name a program with --bin {arg}")

@@ -15,6 +15,7 @@ use std::thread;
 use std::time::Duration;
 
 use super::language::{Language, command_args, is_text, shebang};
+use super::source;
 
 /// A program that can be started, as far as this can be checked without starting it.
 #[derive(Clone, Debug)]
@@ -159,21 +160,10 @@ fn is_plain_name(program: &Path) -> bool {
     !program.as_os_str().as_encoded_bytes().contains(&b'/')
 }
 
-/// Returns true for a Go file, and for a directory that contains one.
-fn is_go_source(path: &Path) -> bool {
-    let is_go = |path: &Path| path.extension().is_some_and(|extension| extension == "go");
-    is_go(path)
-        || fs::read_dir(path)
-            .into_iter()
-            .flatten()
-            .flatten()
-            .any(|entry| is_go(&entry.path()))
-}
-
 /// Converts an argument for a node that runs in another directory. An argument that looks like a path, with a dot or a
 /// slash, and names an existing file becomes a full path. The same applies to the part of an option after `=`. Plain
 /// words are kept, even if a file of that name exists.
-fn absolute_argument(argument: String) -> String {
+pub(crate) fn absolute_argument(argument: String) -> String {
     let start = match argument.split_once('=') {
         Some((option, _)) if option.starts_with('-') => option.len() + 1,
         _ => 0,
@@ -259,12 +249,9 @@ impl fmt::Display for LaunchError {
             LaunchErrorKind::Directory
             | LaunchErrorKind::NotExecutable
             | LaunchErrorKind::NotAProgram
-                if is_go_source(&self.program) =>
+                if let Some(advice) = source::advice(&self.program) =>
             {
-                write!(
-                    f,
-                    "`{program}` is Go source: name the result of `go build`, or add --virtual"
-                )
+                write!(f, "`{program}` {advice}")
             }
             LaunchErrorKind::Directory => write!(f, "`{program}` is a directory, not a program"),
             LaunchErrorKind::NotExecutable => {

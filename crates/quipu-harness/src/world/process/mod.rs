@@ -26,10 +26,12 @@ mod routing;
 pub(crate) mod scheduler;
 mod scratch;
 pub(crate) mod slot;
+pub(crate) mod source;
 mod start;
 pub(crate) mod tail;
 mod world;
 
+pub(crate) use launch::absolute_argument;
 pub use launch::{Launch, LaunchError, LaunchErrorKind};
 pub use names::{NameError, NodeNames};
 pub use scratch::Scratch;
