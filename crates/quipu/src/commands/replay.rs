@@ -195,7 +195,7 @@ impl ReplayCommand {
         let mut saved = self.subject().to_saved_run(options, world_seed, script)?;
         if let Some((original, current)) = original.zip(saved.program.as_mut()) {
             current.hash_seeds = original.hash_seeds;
-            if current.hash != original.hash {
+            if !self.program.is_same_as(&original)? {
                 eprint_line(
                     "warning: the program has changed since this run was saved, so the run may differ",
                 );

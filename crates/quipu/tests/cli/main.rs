@@ -31,6 +31,8 @@ mod usage;
 mod virtual_native;
 mod virtual_programs;
 mod virtual_runs;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod wrappers;
 
 use std::fs;
 use std::path::{Path, PathBuf};

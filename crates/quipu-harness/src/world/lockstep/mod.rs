@@ -10,6 +10,8 @@
 //! |---|---|
 //! | `runtime` | recognizes the user's program, and provides the command that starts its host |
 //! | `program` | a runtime with a pool of idle hosts |
+//! | `wrapper` | finds the program behind a script or a build tool |
+//! | `trial` | tries whether a program can be simulated as it is |
 //! | `protocol` | the lines of the protocol |
 //! | `host` | the process and its streams |
 //! | `node` | one incarnation of a node: its input, its deadline and its steps |
@@ -36,8 +38,10 @@ mod quota;
 mod runtime;
 mod scheduler;
 mod stepped;
+mod trial;
+mod wrapper;
 
 pub use escape::{Escape, EscapeSlot};
 pub use program::Program;
-pub use runtime::{CommandError, Runtime, RuntimeError, user_cache};
+pub use runtime::{CommandError, Fidelity, Runtime, RuntimeError, WrapperError, user_cache};
 pub use scheduler::start;

@@ -28,9 +28,6 @@ use crate::world::process::mistakes::quoted;
 use crate::world::process::scheduler::{NodeStart, Process};
 use crate::world::process::tail::Tail;
 
-/// Additional real time for the first step, in which the host loads and compiles the program.
-const LOAD_TIME: Duration = Duration::from_secs(20);
-
 /// A node and its host.
 #[derive(Debug)]
 pub(super) struct Node {
@@ -87,7 +84,8 @@ impl Node {
         } = start;
         let directory = std::path::absolute(&directory).unwrap_or(directory);
         let mut host = program.acquire(hash_seed)?;
-        host.send(&protocol::start(seed, now, &directory));
+        let directory = program.runtime().directory().unwrap_or(&directory);
+        host.send(&protocol::start(seed, now, directory));
 
         Ok(Self {
             number: node,
@@ -128,7 +126,7 @@ impl Node {
         let mut timeout = self.program.step_timeout();
         let mut input = None;
         if std::mem::take(&mut self.is_starting) {
-            timeout += LOAD_TIME;
+            timeout += self.program.load_time();
         } else {
             input = self.inbox.pop_front();
             host.send(&protocol::step(now + self.clock_skew, input.as_deref()));

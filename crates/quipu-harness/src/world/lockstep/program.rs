@@ -26,6 +26,9 @@ use crate::world::HashSeeds;
 use crate::world::process::scheduler::NodeStart;
 use crate::world::process::{LaunchError, LaunchErrorKind};
 
+/// Additional real time for the first step, in which the host loads and compiles the program.
+const LOAD_TIME: Duration = Duration::from_secs(20);
+
 /// A program and its idle hosts. Clones share the hosts, also between threads.
 ///
 /// Starting an interpreter takes longer than a short run, so a host runs one node after another. For each hash seed,
@@ -34,6 +37,7 @@ use crate::world::process::{LaunchError, LaunchErrorKind};
 pub struct Program {
     runtime: Arc<Runtime>,
     step_timeout: Duration,
+    load_time: Duration,
     hash_seeds: HashSeeds,
     idle: Arc<Mutex<Vec<(HashSeed, Host)>>>,
 }
@@ -50,6 +54,7 @@ impl Program {
         Self {
             runtime: Arc::new(runtime),
             step_timeout,
+            load_time: LOAD_TIME,
             hash_seeds: HashSeeds::PerNode,
             idle: Arc::default(),
         }
@@ -60,6 +65,15 @@ impl Program {
         Self { hash_seeds, ..self }
     }
 
+    /// Returns the same program with this limit for each step, including the first.
+    pub(super) fn with_patience(&self, limit: Duration) -> Self {
+        Self {
+            step_timeout: limit,
+            load_time: Duration::ZERO,
+            ..self.clone()
+        }
+    }
+
     /// The command line and environment that start a host of the program.
     pub fn runtime(&self) -> &Runtime {
         &self.runtime
@@ -67,6 +81,10 @@ impl Program {
 
     pub(super) const fn step_timeout(&self) -> Duration {
         self.step_timeout
+    }
+
+    pub(super) const fn load_time(&self) -> Duration {
+        self.load_time
     }
 
     /// The hash seed of a node that starts with `seed`.

@@ -12,7 +12,7 @@ pub(crate) enum Language {
 impl Language {
     /// Recognizes an interpreter, such as `node` or `/usr/bin/python3.12`.
     pub(crate) fn of_interpreter(command: &str) -> Option<Self> {
-        match file_name(command).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.') {
+        match command_name(command) {
             "node" | "nodejs" => Some(Self::JavaScript),
             "python" | "uv" => Some(Self::Python),
             _ => None,
@@ -46,13 +46,16 @@ pub(crate) fn shebang(text: &str) -> Option<&str> {
     text.lines().next()?.strip_prefix("#!")
 }
 
-/// Splits a command line into arguments, starting at the program. Skips `exec`, `env` and assignments. Quotes are
-/// stripped, but do not protect whitespace.
-pub(crate) fn command_args(line: &str) -> impl Iterator<Item = &str> {
-    let args = line
+/// Splits a shebang into the interpreter and its arguments. Skips `env` with its assignments.
+pub(crate) fn command_args(shebang: &str) -> impl Iterator<Item = &str> {
+    shebang
         .split_whitespace()
-        .map(|arg| arg.trim_matches(['"', '\'']));
-    args.skip_while(|arg| matches!(file_name(arg), "exec" | "env" | "-S") || arg.contains('='))
+        .skip_while(|arg| matches!(file_name(arg), "env" | "-S") || arg.contains('='))
+}
+
+/// Returns the name of a command without its directory and its version: `ruby` for `/usr/bin/ruby3.1`.
+pub(crate) fn command_name(command: &str) -> &str {
+    file_name(command).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.')
 }
 
 /// Returns the last component of a path.

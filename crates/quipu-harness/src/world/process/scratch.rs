@@ -13,11 +13,15 @@ pub struct Scratch(PathBuf);
 impl Scratch {
     /// Creates a directory in the system's directory for temporary files.
     pub fn create() -> io::Result<Self> {
+        Self::create_in(&std::env::temp_dir())
+    }
+
+    /// Creates a directory in `parent`.
+    pub(crate) fn create_in(parent: &Path) -> io::Result<Self> {
         static COUNT: AtomicU64 = AtomicU64::new(0);
         loop {
             let number = COUNT.fetch_add(1, Ordering::Relaxed);
-            let path =
-                std::env::temp_dir().join(format!("quipu-run-{}-{number}", std::process::id()));
+            let path = parent.join(format!("quipu-run-{}-{number}", std::process::id()));
             match DirBuilder::new().mode(0o700).create(&path) {
                 // An earlier process with the same id has left it behind.
                 Err(error) if error.kind() == ErrorKind::AlreadyExists => {}

@@ -43,8 +43,8 @@ pub(crate) struct ProgramFlags {
     /// Run the unchanged program in virtual time: much faster, and a seed repeats exactly
     ///
     /// --bin is then a Go package (its directory or its .go file), a JavaScript or Python program, a .wasm file for WASI,
-    /// a Rust program built on quipu-maelstrom, or on Linux any dynamically linked Rust, C or C++ program. Threads are
-    /// never preempted, so data races need a test in real time.
+    /// a Rust program built on quipu-maelstrom, or on Linux Ruby, Java, any dynamically linked Rust, C or C++ program,
+    /// or a script that starts one of these. Threads are never preempted, so data races need a test in real time.
     #[arg(long = "virtual")]
     pub is_virtual: bool,
     /// Run the program only in real time; without this flag, `quipu challenge` also searches in virtual time

@@ -11,7 +11,7 @@ use quipu_harness::report::store::RunDirectory;
 use quipu_harness::run::program::{ProgramError, run_once, run_twice};
 use quipu_harness::run::saved::{SavedProgram, SavedRun};
 use quipu_harness::world::HashSeeds;
-use quipu_harness::world::lockstep::{Program, Runtime};
+use quipu_harness::world::lockstep::{Fidelity, Program};
 use quipu_harness::world::process::ProcessConfig;
 
 use super::program::{ProgramFlags, crash_with_logs};
@@ -76,12 +76,9 @@ impl ProgramFlags {
 
     /// Returns the same program in virtual time, ready to run. Fails if the simulation would run other code.
     pub(crate) fn to_virtual(&self) -> Result<Self, Exit> {
-        let (path, args) = self.resolve()?;
-        let runtime = Runtime::prepare_same(path, args, &mut |note| eprint_text(note))
-            .map_err(Exit::usage)?;
         Ok(Self {
             is_virtual: true,
-            prepared: Program::new(runtime, Program::STEP_TIMEOUT).into(),
+            prepared: self.prepare_with(Fidelity::Same)?.into(),
             ..self.clone()
         })
     }
@@ -96,6 +93,12 @@ impl ProgramFlags {
             hash: format!("{:016x}", self.prepare()?.runtime().fingerprint()),
             hash_seeds: HashSeeds::PerNode,
         })
+    }
+
+    /// True if a saved run is of this program as it is now.
+    pub(crate) fn is_same_as(&self, saved: &SavedProgram) -> Result<bool, Exit> {
+        let runtime = self.prepare()?.runtime();
+        Ok(u64::from_str_radix(&saved.hash, 16).is_ok_and(|hash| runtime.has_fingerprint(hash)))
     }
 
     /// Runs a test whose results are saved in `dir`. Prints its progress if it takes long.
@@ -164,16 +167,19 @@ impl ProgramFlags {
             return Ok(program);
         }
 
-        let (path, args) = self.resolve()?;
-        let runtime =
-            Runtime::prepare(path, args, &mut |note| eprint_text(note)).map_err(Exit::usage)?;
+        let program = self.prepare_with(Fidelity::Any)?;
+        Ok(self.prepared.get_or_init(|| program))
+    }
 
+    fn prepare_with(&self, fidelity: Fidelity) -> Result<Program, Exit> {
+        let (path, args) = self.resolve()?;
         let step_timeout = self
             .step_timeout
             .map_or(Program::STEP_TIMEOUT, Duration::from_secs);
-        Ok(self
-            .prepared
-            .get_or_init(|| Program::new(runtime, step_timeout)))
+        Program::prepare(path, args, fidelity, step_timeout, &mut |note| {
+            eprint_text(note);
+        })
+        .map_err(Exit::usage)
     }
 }
 

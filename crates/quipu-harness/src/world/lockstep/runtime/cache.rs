@@ -3,15 +3,22 @@
 //! Several `quipu` processes may use it at once. Names therefore contain a hash of the content, and files appear
 //! by renaming.
 
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, SystemTime};
 use std::{env, fs, io, process};
 
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
 
 use super::RuntimeError;
+
+/// The file to which a compiler writes, beside the stored builds.
+pub(super) const LATEST_BUILD: &str = "latest";
+
+/// A build of an earlier version of a program is deleted after this time without use.
+const UNUSED_BUILD_LIFETIME: Duration = Duration::from_hours(24);
 
 /// Returns `$XDG_CACHE_HOME/quipu` or `~/.cache/quipu`.
 pub fn user_cache() -> Option<PathBuf> {
@@ -69,6 +76,40 @@ pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<(), RuntimeError> {
     let temporary = temporary(path);
     fs::write(&temporary, bytes).map_err(|error| unwritable(path, error))?;
     publish(&temporary, path)
+}
+
+/// Writes an executable to a file in `directory` that is named after its hash, and returns that path. A run starts hosts
+/// until it ends, so a later build must not overwrite its file.
+///
+/// Also deletes the builds in the directory that have not been repeated for [`UNUSED_BUILD_LIFETIME`].
+pub(super) fn store_build(
+    directory: &Path,
+    bytes: &[u8],
+    extension: &str,
+) -> Result<PathBuf, RuntimeError> {
+    let stored = directory
+        .join(format!("{:016x}", hash(bytes)))
+        .with_extension(extension);
+    let temporary = temporary(&stored);
+    fs::write(&temporary, bytes)
+        .and_then(|()| fs::set_permissions(&temporary, fs::Permissions::from_mode(0o755)))
+        .map_err(|error| unwritable(&stored, error))?;
+    publish(&temporary, &stored)?;
+
+    let expiry = modified(&stored).and_then(|now| now.checked_sub(UNUSED_BUILD_LIFETIME));
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+        if entry.file_name() != LATEST_BUILD && modified(&entry.path()) < expiry {
+            // A file that remains only takes space.
+            let _ = fs::remove_file(entry.path());
+        }
+    }
+    Ok(stored)
+}
+
+pub(super) fn modified(path: &Path) -> Option<SystemTime> {
+    fs::metadata(path)
+        .and_then(|metadata| metadata.modified())
+        .ok()
 }
 
 /// Returns a name beside `path` that no other thread or process uses.

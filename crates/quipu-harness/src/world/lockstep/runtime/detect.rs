@@ -6,9 +6,10 @@
 use std::path::{Path, PathBuf, absolute};
 
 use super::go::Source;
+use super::invocation::Invocation;
 use super::{RuntimeError, native, read};
-use crate::world::process::Launch;
 use crate::world::process::language::{Language, command_args, file_name, is_text, shebang};
+use crate::world::process::{Launch, source};
 
 /// The variable that tells a native program to speak the protocol. A binary that contains the name supports it.
 pub(super) const LOCK_STEP_VARIABLE: &str = "QUIPU_LOCK_STEP";
@@ -16,59 +17,57 @@ pub(super) const LOCK_STEP_VARIABLE: &str = "QUIPU_LOCK_STEP";
 /// The magic number and version of a core WebAssembly module. Components have another version.
 const WASM_HEADER: &[u8] = b"\0asm\x01\0\0\0";
 
-/// A recognized program.
+/// The kind of a recognized program.
 #[derive(Debug)]
 pub(super) enum Kind {
-    /// Go source, and the arguments for the program.
-    Go {
-        source: Source,
-        arguments: Vec<String>,
-    },
-    /// A WebAssembly module, by its full path.
-    Wasi(PathBuf),
+    /// Go source. Of its invocation, the executable is not used.
+    Go(Source),
+    /// A WebAssembly module.
+    Wasi,
     /// A command that starts an interpreter. `main` is the script, if the command names one.
     Script {
         language: Language,
-        launch: Launch,
         main: Option<PathBuf>,
     },
     /// A binary that speaks the protocol itself.
-    Host(Launch),
+    Host,
     /// Any other binary, into which the shim can be loaded.
-    Native(Launch),
+    Native,
 }
 
 /// Recognizes a program with its arguments. For a binary built by Go, it returns the source, and fails if that is not
-/// found. `report` gets a warning if a source file is newer than the binary.
+/// found.
 pub(super) fn detect(
     program: &Path,
     arguments: &[String],
-    report: &mut dyn FnMut(&str),
-) -> Result<Kind, RuntimeError> {
-    if let Some(kind) = interpreter_command(program, arguments)? {
-        return Ok(kind);
+) -> Result<(Kind, Invocation), RuntimeError> {
+    if let Some(found) = interpreter_command(program, arguments)? {
+        return Ok(found);
     }
 
-    let go = |source| Kind::Go {
-        source,
-        arguments: arguments.to_vec(),
-    };
     let launch = Launch::new(program, arguments.to_vec());
     let path = match &launch {
         _ if program.is_file() => {
             absolute(program).map_err(|error| RuntimeError::io("find", program, error))?
         }
-        _ if program.is_dir() => return Source::from_path(program).map(go),
+        _ if program.is_dir() => program.to_owned(),
         Ok(launch) => launch.clone().into_parts().0,
         Err(error) => return Err(error.clone().into()),
     };
-    if path.extension().is_some_and(|extension| extension == "go") || path.ends_with("go.mod") {
-        return Source::from_path(&path).map(go);
+    let as_given = Invocation::new(path.clone(), arguments);
+    let is_go_file = path.extension().is_some_and(|extension| extension == "go");
+    if path.is_dir() || is_go_file || path.ends_with("go.mod") {
+        return match (Source::from_path(&path), launch) {
+            (Err(RuntimeError::NoGoProgram(_)), Err(error)) if path.join("Cargo.toml").exists() => {
+                Err(error.into())
+            }
+            (source, _) => Ok((Kind::Go(source?), as_given)),
+        };
     }
 
     let bytes = read(&path)?;
     if bytes.starts_with(WASM_HEADER) {
-        return Ok(Kind::Wasi(path));
+        return Ok((Kind::Wasi, as_given));
     }
     if bytes.starts_with(&WASM_HEADER[..4]) {
         return Err(unsupported(
@@ -77,23 +76,74 @@ pub(super) fn detect(
             "Build it for wasip1",
         ));
     }
-    if is_text(&bytes) {
-        return script(program, path, &String::from_utf8_lossy(&bytes), arguments);
+
+    if let Err(error) = &launch
+        && source::advice(program).is_some()
+    {
+        return Err(error.clone().into());
     }
 
-    if find(&bytes, LOCK_STEP_VARIABLE.as_bytes()).is_some() {
-        return Ok(Kind::Host(launch?));
+    let kind = if is_text(&bytes) {
+        match (
+            script(program, path, &String::from_utf8_lossy(&bytes)),
+            &launch,
+        ) {
+            (Err(RuntimeError::UnknownScript(_)), Err(error)) => return Err(error.clone().into()),
+            (kind, _) => kind?,
+        }
+    } else {
+        binary(program, &path, &bytes)?
+    };
+    match kind {
+        Kind::Go(_) => Ok((kind, as_given)),
+        _ => Ok((kind, launch?.into())),
     }
-    if let Some(source) = Source::from_binary(&path, &bytes, report) {
-        return source.map(go);
+}
+
+/// Recognizes the program of a process that was observed.
+pub(super) fn detect_process(process: &Invocation) -> Result<Kind, RuntimeError> {
+    let executable = &process.executable;
+    let has_script = || {
+        let mut arguments = process.arguments.iter();
+        arguments.any(|it| Language::of_extension(it.as_ref()) == Some(Language::JavaScript))
+    };
+    let language = match Language::of_interpreter(&executable.to_string_lossy()) {
+        Some(Language::Python) => Language::Python,
+        // The user's own program may be called `node` too.
+        Some(Language::JavaScript) if has_script() || is_node(&read(executable)?) => {
+            Language::JavaScript
+        }
+        _ => return binary(executable, executable, &read(executable)?),
+    };
+
+    let mut arguments = process.arguments.iter().filter_map(|it| it.to_str());
+    check_options(executable, language, &mut arguments)?;
+    Ok(Kind::Script {
+        language,
+        main: process.first_file(),
+    })
+}
+
+/// True if an executable contains Node, or loads it as a library.
+fn is_node(bytes: &[u8]) -> bool {
+    let has = |text: &str| find(bytes, text.as_bytes()).is_some();
+    has("NODE_OPTIONS") || has("libnode.so")
+}
+
+/// Recognizes the bytes of an executable at `path`, which the user has named `program`.
+fn binary(program: &Path, path: &Path, bytes: &[u8]) -> Result<Kind, RuntimeError> {
+    if find(bytes, LOCK_STEP_VARIABLE.as_bytes()).is_some() {
+        return Ok(Kind::Host);
     }
-    native::check(&bytes)
-        .map_err(|obstacle| unsupported(program, obstacle.cause, obstacle.hint))?;
-    Ok(Kind::Native(launch?))
+    if let Some(source) = Source::from_binary(path, bytes) {
+        return source.map(Kind::Go);
+    }
+    native::check(bytes).map_err(|obstacle| unsupported(program, obstacle.cause, obstacle.hint))?;
+    Ok(Kind::Native)
 }
 
 const SUPPORTED: &str = "Virtual time runs Go source, JavaScript for Node, Python, a .wasm file for WASI, and on Linux \
-                         a binary built from Rust, C or C++. Name one of these";
+                         Ruby, Java or a binary built from Rust, C or C++. Name one of these";
 
 fn unsupported(program: &Path, cause: &str, hint: &'static str) -> RuntimeError {
     RuntimeError::Unsupported {
@@ -105,15 +155,20 @@ fn unsupported(program: &Path, cause: &str, hint: &'static str) -> RuntimeError 
 
 /// Recognizes `node x.js`, `python3 x.py`, `python3 -m x` and `go run x`. Returns `None` for other commands, and
 /// for an interpreter without arguments. `uv` counts as Python.
-fn interpreter_command(program: &Path, arguments: &[String]) -> Result<Option<Kind>, RuntimeError> {
+fn interpreter_command(
+    program: &Path,
+    arguments: &[String],
+) -> Result<Option<(Kind, Invocation)>, RuntimeError> {
     let name = program.to_string_lossy();
     if let ("go", [run, package, rest @ ..]) = (file_name(&name), arguments)
         && run == "run"
+        && !package.starts_with('-')
     {
-        return Ok(Some(Kind::Go {
-            source: Source::from_path(Path::new(package))?,
-            arguments: rest.to_vec(),
-        }));
+        let source = Source::from_path(Path::new(package))?;
+        return Ok(Some((
+            Kind::Go(source),
+            Invocation::new(package.into(), rest),
+        )));
     }
 
     let Some(language) = Language::of_interpreter(&name) else {
@@ -130,63 +185,27 @@ fn interpreter_command(program: &Path, arguments: &[String]) -> Result<Option<Ki
     }
 
     check_options(program, language, &mut arguments.iter().map(String::as_str))?;
-    Ok(Some(Kind::Script {
-        language,
-        launch: Launch::new(program, arguments.to_vec())?,
-        main,
-    }))
+    let launch = Launch::new(program, arguments.to_vec())?;
+    Ok(Some((Kind::Script { language, main }, launch.into())))
 }
 
 /// Recognizes a text file by its shebang, or else by its extension.
-fn script(
-    program: &Path,
-    path: PathBuf,
-    text: &str,
-    arguments: &[String],
-) -> Result<Kind, RuntimeError> {
-    let language = match shebang(text).map(|shebang| interpreter_line(shebang, text)) {
-        Some(line) => {
-            let mut args = command_args(line);
-            let interpreter = args.next().unwrap_or_default();
-            let cause = || format!("it is a script that runs `{interpreter}`");
-            let language = Language::of_interpreter(interpreter)
-                .ok_or_else(|| unsupported(program, &cause(), SUPPORTED))?;
-            check_options(program, language, &mut args)?;
-            language
-        }
-        None => Language::of_extension(&path).ok_or_else(|| {
-            unsupported(
-                program,
-                "its name and first line show no known language",
-                SUPPORTED,
-            )
-        })?,
+fn script(program: &Path, path: PathBuf, text: &str) -> Result<Kind, RuntimeError> {
+    let language = if let Some(shebang) = shebang(text) {
+        let mut args = command_args(shebang);
+        let language = Language::of_interpreter(args.next().unwrap_or_default())
+            .ok_or_else(|| RuntimeError::UnknownScript(program.to_owned()))?;
+        check_options(program, language, &mut args)?;
+        language
+    } else {
+        let cause = "its name and first line show no known language";
+        Language::of_extension(&path).ok_or_else(|| unsupported(program, cause, SUPPORTED))?
     };
 
-    let launch = Launch::new(&path, arguments.to_vec())?;
     Ok(Kind::Script {
         language,
-        launch,
         main: Some(path),
     })
-}
-
-/// Returns the line that starts the interpreter: the shebang, or the last command of a shell script.
-fn interpreter_line<'a>(shebang: &'a str, text: &'a str) -> &'a str {
-    if !is_shell(shebang) {
-        return shebang;
-    }
-    let is_command = |line: &&str| !line.is_empty() && !line.starts_with('#');
-    text.lines()
-        .map(str::trim)
-        .rfind(is_command)
-        .unwrap_or(shebang)
-}
-
-fn is_shell(shebang: &str) -> bool {
-    command_args(shebang)
-        .next()
-        .is_some_and(|arg| matches!(file_name(arg), "sh" | "bash" | "dash" | "zsh"))
 }
 
 /// Rejects the options with which Python would ignore the shim.

@@ -1,5 +1,6 @@
 //! The reasons why a program cannot be prepared for virtual time.
 
+use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -31,6 +32,17 @@ pub enum RuntimeError {
         cause: String,
         /// The change that would make it run.
         hint: &'static str,
+    },
+    /// This script is neither Python nor JavaScript, so only a start shows what it runs.
+    #[error("`{}` cannot run in virtual time: it is a script for an unknown interpreter", .0.display())]
+    UnknownScript(PathBuf),
+    /// The program behind a script cannot be simulated in its place.
+    #[error("`{}` cannot run in virtual time: {cause}", program.display())]
+    Wrapper {
+        /// The script as the user named it.
+        program: PathBuf,
+        /// The reason.
+        cause: Box<WrapperError>,
     },
     /// A compiler or an interpreter is not installed.
     #[error("`{name}` is not on the PATH; install {what}")]
@@ -111,11 +123,72 @@ pub enum RuntimeError {
 }
 
 impl RuntimeError {
+    /// True if the error may concern a command that only starts the node, such as a static build of `cargo`.
+    pub(crate) const fn may_be_about_wrapper(&self) -> bool {
+        let is_binary = matches!(self, Self::Unsupported { .. } | Self::GoSourceNotFound(_));
+        matches!(self, Self::UnknownScript(_)) || (is_binary && cfg!(target_os = "linux"))
+    }
+
     pub(super) fn io(verb: &'static str, path: &Path, error: io::Error) -> Self {
         Self::Io {
             verb,
             path: path.to_path_buf(),
             error,
+        }
+    }
+}
+
+const NAME_THE_PROGRAM: &str = "Name the program itself with --bin, or leave out --virtual.";
+
+/// The reason why the program behind a wrapper is not simulated. The first line is a clause about the wrapper.
+#[derive(Debug, thiserror::Error)]
+pub enum WrapperError {
+    /// The wrapper or its program cannot be started.
+    #[error(transparent)]
+    Launch(#[from] LaunchError),
+    /// A temporary directory or a thread cannot be created.
+    #[error("it cannot be tried: {0}")]
+    Io(#[from] io::Error),
+    /// It sends no message.
+    #[error("it does not answer `init`{}", indented_lines(stderr))]
+    Silent {
+        /// Its last lines on stderr.
+        stderr: Vec<String>,
+    },
+    /// Its first line on stdout is this one.
+    #[error("it prints a line on stdout that is not a message: {0}")]
+    Garbage(String),
+    /// The system does not show the details of a process.
+    #[error("Quipu finds the program behind a script only on Linux.\n{NAME_THE_PROGRAM}")]
+    NotLinux,
+    /// The process has ended, or belongs to another user.
+    #[error("the process that answers `init` cannot be inspected.\n{NAME_THE_PROGRAM}")]
+    Hidden,
+    /// No single process has both stdin and stdout.
+    #[error("its messages pass through several processes.\n{NAME_THE_PROGRAM}")]
+    Filtered,
+    /// Two starts differ in this part.
+    #[error("it gives its program another {0} at each start.\n{NAME_THE_PROGRAM}")]
+    Varies(String),
+    /// The simulated node lacks this file.
+    #[error("it creates `{}` at each start, which the simulation would skip.\n{NAME_THE_PROGRAM}", .0.display())]
+    Prepares(PathBuf),
+    /// The simulated node does not send the message of this type.
+    #[error("its program sends no `{0}` when it is simulated.\n{NAME_THE_PROGRAM}")]
+    Differs(String),
+    /// The simulated node escapes with this cause.
+    #[error("{0}.\nLeave out --virtual.")]
+    Escapes(String),
+    /// The program behind the wrapper cannot be prepared.
+    #[error(transparent)]
+    Program(Box<RuntimeError>),
+}
+
+impl From<RuntimeError> for WrapperError {
+    fn from(error: RuntimeError) -> Self {
+        match error {
+            RuntimeError::Unsupported { cause, .. } => Self::Escapes(cause),
+            other => Self::Program(Box::new(other)),
         }
     }
 }
@@ -151,11 +224,11 @@ fn go_hint(error: &CommandError) -> &'static str {
     }
 }
 
-fn indented_lines(paths: &[PathBuf]) -> String {
+fn indented_lines(items: &[impl AsRef<OsStr>]) -> String {
     let mut lines = String::new();
-    for path in paths {
+    for item in items {
         lines += "\n    ";
-        lines += &path.to_string_lossy();
+        lines += &item.as_ref().to_string_lossy();
     }
     lines
 }

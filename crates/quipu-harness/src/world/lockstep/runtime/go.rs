@@ -6,16 +6,14 @@
 //!
 //! Go's own build cache makes a repeated build fast, and knows when a dependency has changed.
 
-use std::ffi::OsString;
-use std::os::unix::fs::PermissionsExt;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, SystemTime};
-use std::{env, fs};
 
-use super::cache::{self, Cache};
+use super::cache::{self, Cache, modified};
 use super::detect::find;
 use super::go_overlay::Overlay;
+use super::invocation::Environment;
 use super::{RuntimeError, find_tool, read, run};
 
 /// The marker of the build information in every Go binary.
@@ -26,9 +24,6 @@ const NATIVE_DIRECTIVE: &str = "//quipu:native";
 
 /// The first minor version of Go with the target `wasip1`.
 const MIN_MINOR_VERSION: u32 = 21;
-
-/// A build of an earlier version of the source is deleted after this time without use.
-const UNUSED_BUILD_LIFETIME: Duration = Duration::from_hours(24);
 
 /// The source of a program.
 #[derive(Debug)]
@@ -79,11 +74,7 @@ impl Source {
 
     /// Finds the source of a native binary, through the file names that Go records for stack traces. Returns
     /// `None` if the binary was not built by Go.
-    pub(super) fn from_binary(
-        path: &Path,
-        bytes: &[u8],
-        report: &mut dyn FnMut(&str),
-    ) -> Option<Result<Self, RuntimeError>> {
+    pub(super) fn from_binary(path: &Path, bytes: &[u8]) -> Option<Result<Self, RuntimeError>> {
         let build_info = &bytes[find(bytes, BUILD_INFO)?..];
         let names = bytes
             .split(|byte| *byte == 0)
@@ -101,13 +92,6 @@ impl Source {
         let newer_file = files
             .iter()
             .find(|file| file.starts_with(root) && modified(file) > modified(path));
-        if let Some(file) = newer_file {
-            let file = file.display();
-            let path = path.display();
-            report(&format!(
-                "warning: {file} is newer than {path}; virtual time runs the source"
-            ));
-        }
 
         let tags = build_setting(build_info, b"\nbuild\t-tags=").unwrap_or_default();
         Some(Ok(Self {
@@ -117,15 +101,13 @@ impl Source {
         }))
     }
 
-    /// Returns the user's environment variables that the program's package names.
+    /// Removes the variables that the program's package does not name.
     ///
-    /// Any other variable would shift the heap, and with it the garbage collections. A seed would then give another
-    /// run in another shell.
-    pub(super) fn environment(&self) -> Vec<(OsString, OsString)> {
+    /// They would shift the heap, and with it the garbage collections. A seed would then give another run in another
+    /// shell.
+    pub(super) fn restrict(&self, environment: &mut Environment) {
         let text = self.text();
-        env::vars_os()
-            .filter(|(name, _)| text.contains(&format!("\"{}\"", name.display())))
-            .collect()
+        environment.retain(|name, _| text.contains(&format!("\"{}\"", name.display())));
     }
 
     fn asks_for_native_build(&self) -> bool {
@@ -226,12 +208,6 @@ fn parent(path: &Path) -> &Path {
     path.parent().unwrap_or(path)
 }
 
-fn modified(path: &Path) -> Option<SystemTime> {
-    fs::metadata(path)
-        .and_then(|metadata| metadata.modified())
-        .ok()
-}
-
 /// The platform for which a program is built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Platform {
@@ -300,7 +276,7 @@ fn build_for(
         "go",
         cache::hash(source.main.as_os_str().as_encoded_bytes()),
     )?;
-    let output = directory.join("latest");
+    let output = directory.join(cache::LATEST_BUILD);
 
     let remark = if output.exists() {
         ""
@@ -327,8 +303,12 @@ fn build_for(
             .arg(&overlay);
         match run(command.arg("-o").arg(&output).args(target)) {
             Ok(_) => {
+                let extension = match platform {
+                    Platform::Wasi => "wasm",
+                    Platform::Native => "",
+                };
                 return Ok(Built {
-                    path: store(&output, platform)?,
+                    path: cache::store_build(&directory, &read(&output)?, extension)?,
                     platform,
                     version: toolchain.version.clone(),
                 });
@@ -341,34 +321,6 @@ fn build_for(
         main: source.main.clone(),
         error: first_error.expect("there is always at least one target"),
     })
-}
-
-/// Copies a build to a file named after its hash, and returns that path. A run starts hosts until it ends, so a later
-/// build must not overwrite its file.
-///
-/// Also deletes the builds of this program that have not been repeated for [`UNUSED_BUILD_LIFETIME`].
-fn store(output: &Path, platform: Platform) -> Result<PathBuf, RuntimeError> {
-    let bytes = read(output)?;
-    let mut stored = output.with_file_name(format!("{:016x}", cache::hash(&bytes)));
-    if platform == Platform::Wasi {
-        stored.set_extension("wasm");
-    }
-
-    let temporary = cache::temporary(&stored);
-    fs::write(&temporary, &bytes)
-        .and_then(|()| fs::set_permissions(&temporary, fs::Permissions::from_mode(0o755)))
-        .map_err(|error| cache::unwritable(&stored, error))?;
-    cache::publish(&temporary, &stored)?;
-
-    let expiry = modified(&stored).and_then(|now| now.checked_sub(UNUSED_BUILD_LIFETIME));
-    for old in entries(parent(output))
-        .iter()
-        .filter(|file| *file != output && modified(file) < expiry)
-    {
-        // A file that remains only takes space.
-        let _ = fs::remove_file(old);
-    }
-    Ok(stored)
 }
 
 /// The Go installation that a module selects.
@@ -386,9 +338,7 @@ struct Toolchain {
 impl Toolchain {
     /// Asks `go env` for the toolchain that applies in `directory`. Fails if it is too old.
     fn find(cache: &Cache, directory: &Path) -> Result<Self, RuntimeError> {
-        let go = find_tool("go", "Go 1.21 or later, which builds the program", &[])?
-            .into_parts()
-            .0;
+        let go = find_tool("go", "Go 1.21 or later, which builds the program")?;
 
         let mut command = Command::new(&go);
         command.current_dir(directory).args([

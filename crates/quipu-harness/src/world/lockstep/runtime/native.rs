@@ -134,7 +134,7 @@ pub(super) fn build(cache: &Cache, report: &mut dyn FnMut(&str)) -> Result<Shim,
     }
 
     let what = "a C compiler, which builds the shim for native programs, or leave out --virtual";
-    let mut command = Command::new(find_tool("cc", what, &[])?.into_parts().0);
+    let mut command = Command::new(find_tool("cc", what)?);
     report("Compiling the shim for native programs (only once)");
 
     let output = cache::temporary(&library);

@@ -45,12 +45,9 @@ impl Project {
     }
 
     fn prepare(&self, program: &Path, arguments: &[String]) -> Result<Runtime, RuntimeError> {
-        Runtime::prepare_in(
-            &Cache(Some(self.0.path().join("cache"))),
-            program,
-            arguments,
-            &mut |_| {},
-        )
+        let cache = Cache(Some(self.0.path().join("cache")));
+        let (kind, invocation) = detect::detect(program, arguments)?;
+        Runtime::of_kind(&cache, kind, invocation, &mut |_| {})
     }
 
     fn host(&self, program: &Path, seed: u64) -> Host {
@@ -170,17 +167,10 @@ fn the_error_for_an_unsupported_program_has_cause_and_hint() {
             "give --bin the source directory",
         ),
         (
-            project.executable("node.rb", "#!/usr/bin/env ruby\n"),
-            "runs `ruby`",
-        ),
-        (
             project.executable("deno.js", "#!/usr/bin/env -S deno run\n"),
-            "runs `deno`",
+            "unknown interpreter",
         ),
-        (
-            project.executable("run.sh", "#!/bin/sh\nexec java -jar node.jar\n"),
-            "runs `java`",
-        ),
+        (project.file("run.sh", "#!/bin/sh\n"), "chmod +x"),
         (
             project.executable("isolated", "#!/usr/bin/python3 -uI\n"),
             "option -uI",
@@ -259,20 +249,12 @@ fn programs_are_recognized_however_they_are_named() {
             vec![],
             "JavaScript",
         ),
-        (
-            project.executable(
-                "run",
-                "#!/bin/bash\ncd x\nA=1 exec python3 -u n.py\n# end\n",
-            ),
-            vec![],
-            "Python",
-        ),
         (python.clone(), vec!["-u".to_owned(), script], "Python"),
         (python, vec!["-m".to_owned(), "Echo".to_owned()], "Python"),
     ];
 
     for (program, arguments, expected) in cases {
-        let kind = format!("{:?}", detect::detect(&program, &arguments, &mut |_| {}));
+        let kind = format!("{:?}", detect::detect(&program, &arguments));
         assert!(
             kind.starts_with("Ok") && kind.contains(expected),
             "{}: {kind}",
@@ -304,9 +286,9 @@ fn arbitrary_files_are_recognized_or_refused_without_a_panic() {
             .flat_map(|_| pieces[rng.index(pieces.len())])
             .copied()
             .collect();
-        let outcome = detect::detect(&project.executable("program", bytes), &[], &mut |_| {});
+        let outcome = detect::detect(&project.executable("program", bytes), &[]);
         assert!(
-            matches!(outcome, Ok(Kind::Script { .. }) | Err(_)),
+            matches!(outcome, Ok((Kind::Script { .. }, _)) | Err(_)),
             "seed {seed}: {outcome:?}"
         );
     }
