@@ -28,8 +28,9 @@ const BUILD_TIMEOUT: Duration = Duration::from_mins(10);
 /// shorter than the time after which this process exits on SIGTERM (see `interrupt.rs`).
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Compiles a file without running it, and reports an error without a traceback.
-const PYTHON_SYNTAX_CHECK: &str = "import sys; sys.tracebacklimit = 0; compile(open(sys.argv[1], 'rb').read(), sys.argv[1], 'exec')";
+/// Compiles a file without running it, and reports an error without a traceback. Prints the path of the interpreter.
+const PYTHON_SYNTAX_CHECK: &str = "import sys; sys.tracebacklimit = 0; \
+    compile(open(sys.argv[1], 'rb').read(), sys.argv[1], 'exec'); print(sys.executable or '', end='')";
 
 /// Compiles a file as a plain script without running it. `node --check` would also accept a module.
 const JAVASCRIPT_SYNTAX_CHECK: &str = r#"
@@ -221,7 +222,7 @@ pub(crate) fn resolve(
     clock: Clock,
 ) -> Result<(PathBuf, Vec<String>), Exit> {
     let compile = |project: &Project| {
-        with_progress(project, move |build| build.compile(clock)).map_err(|error| {
+        with_progress(project, move |build| Ok(build.compile(clock)?.program)).map_err(|error| {
             Exit::usage(format!(
                 "{} does not build:\n{error}",
                 project.source().display()
@@ -249,8 +250,17 @@ pub(crate) fn resolve(
 /// Builds a project for virtual time. Returns the program's path for `--bin`, and its runtime.
 pub(super) fn build(project: &Project) -> Result<(PathBuf, Runtime), BuildError> {
     with_progress(project, |build| {
-        let program = build.compile(Clock::Virtual)?;
-        let runtime = Runtime::prepare(&program, &[], &mut |activity| build.set_activity(activity));
+        let Compiled {
+            program,
+            interpreter,
+        } = build.compile(Clock::Virtual)?;
+        let report = &mut |activity: &str| build.set_activity(activity);
+        let runtime = match interpreter {
+            Some(interpreter) => {
+                Runtime::prepare(&interpreter, &[program.display().to_string()], report)
+            }
+            None => Runtime::prepare(&program, &[], report),
+        };
         Ok((program, runtime.map_err(BuildError::Runtime)?))
     })
 }
@@ -319,6 +329,14 @@ enum BuildEvent {
     Warnings(String),
 }
 
+/// The result of a build.
+struct Compiled {
+    /// The program for `--bin`.
+    program: PathBuf,
+    /// Its interpreter, if known. The shim of a version manager would take longer to find it than it takes to start.
+    interpreter: Option<PathBuf>,
+}
+
 /// A running build.
 pub(super) struct Build {
     pub(super) project: Project,
@@ -364,8 +382,8 @@ impl Build {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    /// Compiles the project, or checks its syntax. Returns the program for `--bin` on this clock.
-    fn compile(&self, clock: Clock) -> Result<PathBuf, BuildError> {
+    /// Compiles the project, or checks its syntax, for this clock.
+    fn compile(&self, clock: Clock) -> Result<Compiled, BuildError> {
         let project = &self.project;
         let source = project.language.source_path();
         if !project.source().is_file() {
@@ -375,7 +393,8 @@ impl Build {
             });
         }
 
-        Ok(match project.language {
+        let mut interpreter = None;
+        let program = match project.language {
             Language::Go if clock == Clock::Virtual => project.directory.clone(),
             Language::Go => {
                 // The paths in the binary lead the simulation to its source.
@@ -386,8 +405,9 @@ impl Build {
             }
             Language::Rust => cargo::build(self)?,
             Language::Python => {
-                let arguments = ["-c", PYTHON_SYNTAX_CHECK, source];
-                self.run(self.command("python3").args(arguments))?;
+                let arguments = ["-S", "-c", PYTHON_SYNTAX_CHECK, source];
+                let path = self.run(self.command("python3").args(arguments))?;
+                interpreter = Some(PathBuf::from(path)).filter(|path| path.ends_with("python3"));
                 project.path("runtime/main.py")
             }
             Language::JavaScript => {
@@ -397,6 +417,10 @@ impl Build {
                 )?;
                 project.path("runtime/main.js")
             }
+        };
+        Ok(Compiled {
+            program,
+            interpreter,
         })
     }
 }

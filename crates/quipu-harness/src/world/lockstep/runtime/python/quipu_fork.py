@@ -75,6 +75,7 @@ def fork_nodes(link: Link) -> None:
     """Forks at each `start`, and reports the end of the child. Returns only in a child."""
     # A collection in a child would write to all objects, and so copy their pages.
     gc.freeze()
+    gc.enable()
     while True:
         command = link.receive()
         # This resets the collector's counters, so that it runs at the same points in each run of a seed.

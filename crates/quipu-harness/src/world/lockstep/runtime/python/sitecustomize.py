@@ -1,5 +1,6 @@
 """Runs a Python program in virtual time. Python imports this module at startup, from `PYTHONPATH`."""
 
+import gc
 import importlib.machinery
 import importlib.util
 import os
@@ -25,6 +26,8 @@ def run_hidden_sitecustomize() -> None:
 
 
 def install() -> None:
+    # Imports create many objects and little garbage. The fork server turns the collector on again.
+    gc.disable()
     link = Link()
     try:
         scheduler = Scheduler(link)
