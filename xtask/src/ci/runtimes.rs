@@ -1,6 +1,7 @@
 //! Step `runtimes`: tests that Go and Rust programs run in virtual time. These languages need a compiler.
 //!
-//! It also grades one task of the course in each language; the step `projects` grades all tasks.
+//! It also grades one task of the course in each language, and runs a sample of the verdicts on algorithms, with launchers,
+//! Ruby and Java. The steps `projects` and `verdicts` run all of them.
 
 use std::fs;
 use std::path::Path;

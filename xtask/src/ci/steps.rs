@@ -18,7 +18,8 @@ use crate::release::{packages, previous};
 use crate::style::{format, lint, tidy};
 use crate::tools::toolchain::{MACOS, WASM};
 use crate::tools::{
-    self, CC, CHROMIUM, GIT, GO, NATS, NGINX, NODE, NPM, PYTHON, PYTHON_CLIENTS, REDIS_CLI, Tool,
+    self, CC, CHROMIUM, GIT, GO, JDK, NATS, NGINX, NODE, NPM, PYTHON, PYTHON_CLIENTS, REDIS_CLI,
+    RUBY, Tool,
 };
 use crate::tree::WORKSPACE;
 use crate::verify::{museum, proofs};
@@ -181,8 +182,8 @@ pub(super) const TEST: &[Step] = &[
 pub(super) const CHECK: &[Step] = &[
     step("npm", "Build the npm package, and test it in Node and Chromium", NPM_TOOLS, npm::check).reading(PACKAGE),
     step("course", "Build the course, and test it in Node and Chromium", COURSE_TOOLS, web::check).reading(COURSE),
-    step("runtimes", "Run Go and Rust in virtual time, and a task of the course in four languages",
-        &[GO, NODE, PYTHON], runtimes::check).reading(HARNESS),
+    step("runtimes", "Run Go, Rust, Ruby and Java in virtual time, and a task of the course in four languages",
+        &[CC, GO, JDK, NODE, PYTHON, RUBY], runtimes::check).reading(HARNESS),
     step("upgrade", "Upgrade clusters of the latest release, one site at a time and under load",
         &[GIT, NATS], previous::check_upgrades).reading(SERVER),
     step("deployment", "Follow deploy.md with the Debian package, the templates, Prometheus and a strict client",
@@ -197,8 +198,8 @@ pub(super) const CHECK: &[Step] = &[
 
 #[rustfmt::skip]
 pub(super) const RELEASE: &[Step] = &[
-    step("verdicts", "Judge every algorithm with every habit, for challenge 4 and the CRDT tasks",
-        &[GO, NODE, PYTHON], verdicts).reading(HARNESS),
+    step("verdicts", "Judge every algorithm with every habit and launcher, for challenge 4 and the CRDT tasks",
+        &[CC, GO, JDK, NODE, PYTHON, RUBY], verdicts).reading(HARNESS),
     step("samples", "Run the server's simulator without CI's ceiling on seeds", &[], samples)
         .reading(Inputs::of(groups::STORE)),
     step("shipped-npm", "Test the npm package as users get it, and check its sizes", NPM_TOOLS, npm::check_shipped)

@@ -60,6 +60,7 @@ pub(crate) const CC: Tool = Tool::Debian("cc", "gcc libc6-dev");
 pub(crate) const CHROMIUM: Tool = Tool::Debian("chromium", "chromium");
 pub(crate) const GIT: Tool = Tool::Debian("git", "git");
 pub(crate) const GO: Tool = Tool::Conda("go");
+pub(crate) const JDK: Tool = Tool::Debian("javac", "default-jdk-headless");
 pub(crate) const NATS: Tool = Tool::UnpackedExact("nats-server", "2.9", "bookworm");
 pub(crate) const NATS_CLUSTER: Tool = Tool::UnpackedVersion("nats-server", "2.10", "trixie");
 pub(crate) const NATS_STRICT: Tool = Tool::UnpackedVersion("nats-server", "2.12", "forky");
@@ -70,6 +71,7 @@ pub(crate) const NPM: Tool = Tool::Debian("npm", "npm");
 pub(crate) const PYTHON: Tool = Tool::Debian("python3", "python3");
 pub(crate) const PYTHON_CLIENTS: Tool = Tool::Python("python");
 pub(crate) const REDIS_CLI: Tool = Tool::Debian("redis-cli", "redis-tools");
+pub(crate) const RUBY: Tool = Tool::Debian("ruby", "ruby");
 
 impl Tool {
     /// True if the tool can be used without installing anything.

@@ -1,8 +1,9 @@
-//! A verdict depends on the algorithm: not on the seed, the command, the language, or harmless background work.
+//! A verdict depends on the algorithm: not on the seed, the command, the language, the launcher, or harmless background
+//! work.
 //!
 //! A *case* is one combination of these. The test runs a sample. With `QUIPU_EXHAUSTIVE=1`, it runs every algorithm
-//! with every habit, in varying languages, commands and seeds. `QUIPU_CASES=or-set,Heartbeats` runs all cases whose names
-//! contain each of the parts.
+//! with every habit, in varying languages, commands and seeds, and every language with every launcher.
+//! `QUIPU_CASES=or-set,Heartbeats` runs all cases whose names contain each of the parts.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -11,7 +12,10 @@ use quipu_lessons::task::Language;
 
 use super::algorithms::{Algorithm, CHALLENGE};
 use super::habits::Habit;
+use super::launchers::{Launcher, SCRIPT, command_of};
 use super::quipu;
+use super::standalone::Standalone;
+use crate::TempDir;
 
 /// The cases of an ordinary run. Most are refusals, which cost far less than a pass.
 const SAMPLE: [&str; 7] = [
@@ -24,9 +28,28 @@ const SAMPLE: [&str; 7] = [
     "or-set: starter / python / Heartbeats / search --bin p -w or-set",
 ];
 
+/// The cases that an ordinary run adds on Linux. Other systems test these programs in real time only.
+const LINUX_SAMPLE: [&str; 5] = [
+    "4: swap of a read changes nothing / go / None / Child / challenge 4 --bin run.sh",
+    "4: five reads without a fence / ruby / Logs / challenge 4 --bin p/counter.rb",
+    "4: fence / ruby / None / Shim / search --faults kill,loss --bin run.sh",
+    "4: reply before the swap / java / Heartbeats / challenge 4 --bin java -- -jar p/counter.jar",
+    "4: five reads without a fence / java / None / Exec / challenge 4 --bin run.sh",
+];
+
+/// The commands for a counter that is no project. The program follows them.
+const COUNTER_COMMANDS: [&str; 3] = [
+    "search --faults kill,loss --bin",
+    "challenge 4 --bin",
+    "challenge 4 --virtual --seed 2 --bin",
+];
+
 struct Case {
     algorithm: Algorithm,
+    /// The language, if it is not that of the algorithm's project.
+    standalone: Option<Standalone>,
     habit: Habit,
+    launcher: Option<Launcher>,
     command: String,
 }
 
@@ -34,39 +57,87 @@ impl Case {
     fn all() -> Vec<Self> {
         let mut all = Vec::new();
         for algorithm in Algorithm::all() {
-            for habit in Habit::ALL
-                .into_iter()
-                .filter(|habit| algorithm.is_unaffected_by(*habit))
-            {
-                let case = |command| Self {
-                    algorithm,
-                    habit,
-                    command,
-                };
-                all.extend(commands(algorithm, habit).into_iter().map(case));
+            all.extend(Self::of_program(algorithm, None));
+        }
+
+        for language in Standalone::ALL {
+            for algorithm in Standalone::algorithms() {
+                all.extend(Self::of_program(algorithm, Some(language)));
             }
         }
+        all.retain(|case| cfg!(target_os = "linux") || !case.needs_linux());
         all
     }
 
+    /// The cases of one algorithm in one language.
+    fn of_program(algorithm: Algorithm, standalone: Option<Standalone>) -> Vec<Self> {
+        let mut cases = Vec::new();
+        let mut push = |habit, launcher, commands: Vec<String>| {
+            cases.extend(commands.into_iter().map(|command| Self {
+                algorithm,
+                standalone,
+                habit,
+                launcher,
+                command,
+            }));
+        };
+
+        for habit in Habit::ALL {
+            match standalone {
+                _ if !algorithm.is_unaffected_by(habit) => {}
+                Some(language) => push(habit, None, counter_commands(language.programs())),
+                None => push(habit, None, commands(algorithm, habit)),
+            }
+        }
+        if algorithm.exercise == CHALLENGE {
+            for launcher in Launcher::ALL {
+                push(Habit::None, Some(launcher), counter_commands(&[SCRIPT]));
+            }
+        }
+        cases
+    }
+
+    const fn needs_linux(&self) -> bool {
+        self.standalone.is_some() || self.launcher.is_some()
+    }
+
+    fn language(&self) -> &'static str {
+        self.standalone
+            .map_or(self.algorithm.language.name(), Standalone::name)
+    }
+
     fn name(&self) -> String {
-        let Algorithm {
-            exercise,
-            name,
-            language,
-            ..
-        } = self.algorithm;
+        let Algorithm { exercise, name, .. } = self.algorithm;
+        let launcher = self.launcher.map(|launcher| format!(" / {launcher:?}"));
         format!(
-            "{exercise}: {name} / {} / {:?} / {}",
-            language.name(),
+            "{exercise}: {name} / {} / {:?}{} / {}",
+            self.language(),
             self.habit,
+            launcher.unwrap_or_default(),
             self.command
         )
     }
 
+    fn project(&self) -> TempDir {
+        let (dir, command) = match self.standalone {
+            Some(language) => (
+                language.project(self.algorithm, self.habit),
+                language.command(),
+            ),
+            None => (
+                self.algorithm.project(self.habit),
+                command_of(self.algorithm.language),
+            ),
+        };
+        if let Some(launcher) = self.launcher {
+            launcher.add_to(&dir, command);
+        }
+        dir
+    }
+
     /// Returns the command's output if its verdict is wrong.
     fn check(&self) -> Result<(), String> {
-        let outcome = quipu(&self.algorithm.project(self.habit), &self.command);
+        let outcome = quipu(&self.project(), &self.command);
         let is_right = match outcome.code {
             Some(0) => self.algorithm.is_correct(),
             // A program that does not build or that crashes has the same exit code, but no wrong result.
@@ -75,7 +146,8 @@ impl Case {
             Some(2) => self.algorithm.is_correct() && self.command.starts_with("search"),
             _ => false,
         };
-        if is_right {
+        // Real time alone may get the verdict right by luck.
+        if is_right && !outcome.stderr.contains("in real time only") {
             return Ok(());
         }
         Err(format!(
@@ -102,10 +174,25 @@ fn commands(algorithm: Algorithm, habit: Habit) -> Vec<String> {
     commands
 }
 
-/// Picks one language and command for each algorithm and habit. The choice is the same in every run.
-fn one_per_algorithm_and_habit(mut cases: Vec<Case>) -> Vec<Case> {
+fn counter_commands(programs: &[&str]) -> Vec<String> {
+    let with_program = |program| COUNTER_COMMANDS.map(|command| format!("{command} {program}"));
+    programs.iter().flat_map(with_program).collect()
+}
+
+/// Picks one case for each algorithm and habit, and more for Ruby and Java. For each language and launcher, it picks a
+/// correct and a wrong algorithm. The choice is the same in every run.
+fn representatives(mut cases: Vec<Case>) -> Vec<Case> {
     fastrand::Rng::with_seed(1).shuffle(&mut cases);
-    let key = |case: &Case| (case.algorithm.exercise, case.algorithm.name, case.habit);
+    let key = |case: &Case| {
+        let Algorithm { exercise, name, .. } = case.algorithm;
+        match case.launcher {
+            Some(launcher) => {
+                let is_correct = case.algorithm.is_correct();
+                format!("{launcher:?} {} {is_correct}", case.language())
+            }
+            None => format!("{exercise} {name} {:?} {:?}", case.habit, case.standalone),
+        }
+    };
     let picked: BTreeMap<_, _> = cases.into_iter().map(|case| (key(&case), case)).collect();
     picked.into_values().collect()
 }
@@ -118,12 +205,16 @@ fn a_verdict_depends_only_on_the_algorithm() {
         cases.retain(|case| parts.split(',').all(|part| case.name().contains(part)));
         assert!(!cases.is_empty(), "no case matches `{parts}`");
     } else if env::var("QUIPU_EXHAUSTIVE").as_deref() == Ok("1") {
-        cases = one_per_algorithm_and_habit(cases);
+        cases = representatives(cases);
     } else {
-        cases.retain(|case| SAMPLE.contains(&case.name().as_str()));
+        let mut sample = SAMPLE.to_vec();
+        if cfg!(target_os = "linux") {
+            sample.extend(LINUX_SAMPLE);
+        }
+        cases.retain(|case| sample.contains(&case.name().as_str()));
         assert_eq!(
             cases.len(),
-            SAMPLE.len(),
+            sample.len(),
             "the sample names an unknown case"
         );
     }
