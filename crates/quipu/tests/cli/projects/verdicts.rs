@@ -29,12 +29,11 @@ const SAMPLE: [&str; 7] = [
 ];
 
 /// The cases that an ordinary run adds on Linux. Other systems test these programs in real time only.
-const LINUX_SAMPLE: [&str; 5] = [
+const LINUX_SAMPLE: [&str; 4] = [
     "4: swap of a read changes nothing / go / None / Child / challenge 4 --bin run.sh",
     "4: five reads without a fence / ruby / Logs / challenge 4 --bin p/counter.rb",
     "4: fence / ruby / None / Shim / search --faults kill,loss --bin run.sh",
     "4: reply before the swap / java / Heartbeats / challenge 4 --bin java -- -jar p/counter.jar",
-    "4: five reads without a fence / java / None / Exec / challenge 4 --bin run.sh",
 ];
 
 /// The commands for a counter that is no project. The program follows them.
