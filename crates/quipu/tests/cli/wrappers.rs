@@ -105,6 +105,7 @@ fn a_wrapper_whose_work_would_be_skipped_is_not_simulated() {
         (r#"mkdir data; cd data; "$here/node""#, "another directory"),
         (r#"echo $$ >settings; "$here/node""#, "creates `settings`"),
         (r#""$here/node" | cat"#, "pass through several processes"),
+        (r#""$here/node" | tee "$PWD/log""#, "pass through several"),
         (r#"cat | "$here/node""#, "pass through several processes"),
         (r#"echo building; "$here/node""#, "not a message"),
         ("echo no compiler >&2", "does not answer `init`\n"),
@@ -115,6 +116,7 @@ fn a_wrapper_whose_work_would_be_skipped_is_not_simulated() {
         assert_eq!(outcome.code, Some(254), "{body}: {outcome:?}");
         assert!(outcome.stderr.contains(expected), "{body}: {outcome:?}");
     }
+    assert!(!dir.path("log").exists(), "the program was taken for Node");
 }
 
 #[test]
@@ -128,9 +130,13 @@ fn python_is_simulated_behind_any_wrapper_and_its_runs_repeat() {
                   print(json.dumps({'src': 'n0', 'dest': init['src'], 'body': body}), flush=True)\n\
                   for line in sys.stdin: pass\n";
     fs::write(dir.path("node.py"), source).unwrap();
+
+    // Like npm, this wrapper searches upwards for its project.
     fs::write(
         dir.path("start.py"),
-        "import subprocess, sys\nsubprocess.run([sys.executable, sys.path[0] + '/node.py'])\n",
+        "import pathlib, subprocess, sys\n\
+         assert any((it / 'node.py').exists() for it in pathlib.Path.cwd().parents)\n\
+         subprocess.run([sys.executable, sys.path[0] + '/node.py'])\n",
     )
     .unwrap();
     let outcome = simulate(&dir, "start.py");

@@ -47,6 +47,7 @@ use std::{env, fs};
 use cache::Cache;
 pub use cache::user_cache;
 use detect::Kind;
+pub(super) use detect::interpreter_at;
 pub use error::{CommandError, RuntimeError, WrapperError};
 pub(super) use invocation::Invocation;
 

@@ -38,7 +38,7 @@ pub(super) struct Conduct {
 }
 
 /// Starts a node, sends it `init`, and runs it until it sends a message whose type `is_awaited`. Returns `None` if it
-/// exits or sends none in time. The host then serves later nodes.
+/// sends none in time. The host then serves later nodes.
 pub(super) fn run(
     program: &Program,
     is_awaited: &dyn Fn(&str) -> bool,
@@ -66,10 +66,14 @@ pub(super) fn run(
             .map_err(|escape| WrapperError::Escapes(escape.cause))?;
 
         for event in events {
-            if let ChildEventKind::Lines(bytes) = event.kind {
-                let text = String::from_utf8_lossy(&bytes);
-                let mut types = text.lines().filter_map(self::message_type);
-                message_type = message_type.or(types.find(|it| is_awaited(it)));
+            match event.kind {
+                ChildEventKind::Lines(bytes) => {
+                    let text = String::from_utf8_lossy(&bytes);
+                    let mut types = text.lines().filter_map(self::message_type);
+                    message_type = message_type.or(types.find(|it| is_awaited(it)));
+                }
+                ChildEventKind::Ended if message_type.is_none() => return Err(WrapperError::Exits),
+                _ => {}
             }
         }
     }

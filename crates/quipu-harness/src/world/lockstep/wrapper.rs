@@ -21,7 +21,7 @@ use std::time::Duration;
 use quipu_node::Time;
 
 use super::program::Program;
-use super::runtime::{Fidelity, Invocation, Runtime, RuntimeError, WrapperError};
+use super::runtime::{Fidelity, Invocation, Runtime, RuntimeError, WrapperError, interpreter_at};
 use super::trial::{self, Conduct, INIT_TIMEOUT};
 use crate::world::process::Launch;
 use crate::world::process::clock::Clock;
@@ -80,14 +80,15 @@ impl Program {
     }
 }
 
-/// Tries whether a program leaves the simulation before its first message, as a wrapper does when it starts the node.
+/// Tries whether a program exits or leaves the simulation before its first message, as a wrapper does.
 /// If so, returns the real time that it gets to read `init`.
 fn suspect(program: &Program) -> Option<Duration> {
     let clock = Clock::start();
     match trial::run(&program.with_patience(GLANCE), &|_| true) {
         // It probably loops forever.
         Err(WrapperError::Escapes(_)) if clock.now() > Time::ZERO + GLANCE => Some(INIT_TIMEOUT),
-        Err(WrapperError::Escapes(_)) => Some(BUILD_TIMEOUT),
+        // A tool such as npm exits in a temporary directory, where it finds no project.
+        Err(WrapperError::Escapes(_) | WrapperError::Exits) => Some(BUILD_TIMEOUT),
         _ => None,
     }
 }
@@ -105,7 +106,7 @@ impl Wrapper {
         let Observation {
             mut conduct,
             answerer,
-            interpreter,
+            executables,
         } = probe::observe(&self.launch, self.read_timeout)?;
 
         let found = answerer.and_then(|first| {
@@ -121,13 +122,19 @@ impl Wrapper {
 
         // One start of the whole wrapper serves many nodes, so it does not repeat its work for each of them either.
         let may_run_whole = match &found {
-            Err(WrapperError::NotLinux | WrapperError::Filtered | WrapperError::Differs(_)) => true,
+            Err(
+                WrapperError::NotLinux
+                | WrapperError::Filtered
+                | WrapperError::Differs(_)
+                | WrapperError::Exits,
+            ) => true,
             Err(WrapperError::Varies(_) | WrapperError::Prepares(_)) => {
                 self.fidelity == Fidelity::Any
             }
             _ => false,
         };
-        let Some(language) = interpreter.filter(|_| may_run_whole) else {
+        let interpreter = || executables.iter().rev().find_map(|it| interpreter_at(it));
+        let Some(language) = may_run_whole.then(interpreter).flatten() else {
             return found;
         };
 

@@ -14,7 +14,8 @@ impl Language {
     pub(crate) fn of_interpreter(command: &str) -> Option<Self> {
         match command_name(command) {
             "node" | "nodejs" => Some(Self::JavaScript),
-            "python" | "uv" => Some(Self::Python),
+            // The frameworks of macOS use the capital letter.
+            "python" | "Python" | "uv" => Some(Self::Python),
             _ => None,
         }
     }

@@ -107,13 +107,10 @@ pub(super) fn detect_process(process: &Invocation) -> Result<Kind, RuntimeError>
         let mut arguments = process.arguments.iter();
         arguments.any(|it| Language::of_extension(it.as_ref()) == Some(Language::JavaScript))
     };
-    let language = match Language::of_interpreter(&executable.to_string_lossy()) {
-        Some(Language::Python) => Language::Python,
-        // The user's own program may be called `node` too.
-        Some(Language::JavaScript) if has_script() || is_node(&read(executable)?) => {
-            Language::JavaScript
-        }
-        _ => return binary(executable, executable, &read(executable)?),
+    // A script's name spares the search of a large executable.
+    let by_name = Language::of_interpreter(&executable.to_string_lossy()).filter(|_| has_script());
+    let Some(language) = by_name.or_else(|| interpreter_at(executable)) else {
+        return binary(executable, executable, &read(executable)?);
     };
 
     let mut arguments = process.arguments.iter().filter_map(|it| it.to_str());
@@ -124,10 +121,18 @@ pub(super) fn detect_process(process: &Invocation) -> Result<Kind, RuntimeError>
     })
 }
 
-/// True if an executable contains Node, or loads it as a library.
-fn is_node(bytes: &[u8]) -> bool {
-    let has = |text: &str| find(bytes, text.as_bytes()).is_some();
-    has("NODE_OPTIONS") || has("libnode.so")
+/// Returns the language of an executable that is Python or Node. A name without a directory is taken at its word.
+pub(crate) fn interpreter_at(executable: &Path) -> Option<Language> {
+    let path = executable.to_string_lossy();
+    let language = Language::of_interpreter(&path)?;
+    if language == Language::Python || !path.contains('/') {
+        return Some(language);
+    }
+
+    // The user's own program may be called `node` too.
+    let bytes = read(executable).ok()?;
+    let has = |text: &str| find(&bytes, text.as_bytes()).is_some();
+    (has("NODE_OPTIONS") || has("libnode")).then_some(language)
 }
 
 /// Recognizes the bytes of an executable at `path`, which the user has named `program`.

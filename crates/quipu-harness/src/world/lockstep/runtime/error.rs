@@ -176,6 +176,9 @@ pub enum WrapperError {
     /// The simulated node does not send the message of this type.
     #[error("its program sends no `{0}` when it is simulated.\n{NAME_THE_PROGRAM}")]
     Differs(String),
+    /// The simulated node ends before that message.
+    #[error("its program exits when it is simulated.\n{NAME_THE_PROGRAM}")]
+    Exits,
     /// The simulated node escapes with this cause.
     #[error("{0}.\nLeave out --virtual.")]
     Escapes(String),

@@ -5,7 +5,7 @@ use std::fs::{self, File, Metadata};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin};
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
@@ -19,7 +19,6 @@ use crate::world::lockstep::runtime::{Invocation, WrapperError};
 use crate::world::lockstep::trial::{Conduct, INIT, INIT_TIMEOUT, files_in, message_type};
 use crate::world::process::clock::Clock;
 use crate::world::process::group::Group;
-use crate::world::process::language::Language;
 use crate::world::process::mistakes::quoted;
 use crate::world::process::tail::Tail;
 use crate::world::process::{Launch, Scratch};
@@ -41,8 +40,8 @@ pub(super) struct Observation {
     pub(super) conduct: Conduct,
     /// The process that has answered, or the reason why it is unknown.
     pub(super) answerer: Result<Answerer, WrapperError>,
-    /// The language of an interpreter among the command's processes.
-    pub(super) interpreter: Option<Language>,
+    /// The executables of all processes of the command, parents first.
+    pub(super) executables: Vec<PathBuf>,
 }
 
 /// The process that has answered `init`.
@@ -113,7 +112,7 @@ pub(super) fn observe(
             files,
         },
         answerer,
-        interpreter: family.interpreter(),
+        executables: family.executables(),
     })
 }
 

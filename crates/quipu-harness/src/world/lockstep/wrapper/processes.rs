@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::world::lockstep::runtime::Invocation;
-use crate::world::process::language::Language;
 
 /// A running process, by its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,32 +68,24 @@ impl Family {
         }
     }
 
-    /// Returns the language of the last process that is Python or Node.
-    pub(super) fn interpreter(&self) -> Option<Language> {
-        if !cfg!(target_os = "linux") {
-            let mut ps = Command::new("ps");
-            let listing = ps
-                .args(["-A", "-o", "pgid=", "-o", "comm="])
-                .output()
-                .ok()?;
-            return interpreter_in(&String::from_utf8_lossy(&listing.stdout), self.leader.0);
+    /// Returns the executables of the processes, parents first.
+    pub(super) fn executables(&self) -> Vec<PathBuf> {
+        if cfg!(target_os = "linux") {
+            return self.members().filter_map(|it| it.link("exe")).collect();
         }
 
-        let executables = self.members().filter_map(|member| member.link("exe"));
-        executables
-            .filter_map(|path| Language::of_interpreter(path.to_str()?))
-            .last()
+        let mut ps = Command::new("ps");
+        let output = ps.args(["-A", "-o", "pgid=", "-o", "comm="]).output();
+        let listing = output.map(|output| output.stdout).unwrap_or_default();
+        commands_in(&String::from_utf8_lossy(&listing), self.leader.0)
     }
 }
 
-/// Finds an interpreter in a process group. Each line of the listing has a group and a command.
-fn interpreter_in(listing: &str, group: u32) -> Option<Language> {
-    listing.lines().rev().find_map(|line| {
-        let (id, command) = line.trim().split_once(' ')?;
-        // The frameworks of macOS spell it `Python`.
-        let language = Language::of_interpreter(&command.trim().to_lowercase())?;
-        (id.parse() == Ok(group)).then_some(language)
-    })
+/// Returns the commands of a process group. Each line of the listing has a group and a command.
+fn commands_in(listing: &str, group: u32) -> Vec<PathBuf> {
+    let pairs = listing.lines().filter_map(|it| it.trim().split_once(' '));
+    let own = pairs.filter(|(id, _)| id.parse() == Ok(group));
+    own.map(|(_, command)| command.trim().into()).collect()
 }
 
 impl Member {
@@ -169,11 +160,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_interpreter_of_the_group_counts() {
-        let listing = "    1 /sbin/launchd\n  70 /bin/sh\n  \
-                       70 /Library/My Frameworks/Python.app/Contents/MacOS/Python\n 700 node\n  71 /bin/sh\n";
-        assert_eq!(interpreter_in(listing, 70), Some(Language::Python));
-        assert_eq!(interpreter_in(listing, 700), Some(Language::JavaScript));
-        assert_eq!(interpreter_in(listing, 71), None);
+    fn only_the_commands_of_the_group_count() {
+        let listing = "    1 /sbin/launchd\n  70 /bin/sh\n  70 /My Frameworks/Python\n 700 node\n";
+        let expected = ["/bin/sh", "/My Frameworks/Python"].map(PathBuf::from);
+        assert_eq!(commands_in(listing, 70), expected);
     }
 }
