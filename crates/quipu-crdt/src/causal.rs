@@ -647,6 +647,11 @@ impl<S: DotStore> Lattice for Causal<S> {
     fn take_changes(&mut self, earlier: &Self) -> Option<Self> {
         self.take_journal(earlier)
     }
+
+    fn take_piece(&self, additions: &mut Self, budget: &mut usize) -> Self {
+        let dots = additions.context.take_first(budget);
+        self.store.part_within(&dots).into()
+    }
 }
 
 impl<S: PartialEq> PartialEq for Causal<S> {

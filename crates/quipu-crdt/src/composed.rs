@@ -1,6 +1,6 @@
 //! States made of several states: tuples, and the structs of [`lattice!`](crate::lattice).
 
-use crate::{Lattice, Versioned};
+use crate::{Lattice, Outline, Versioned};
 
 /// The fields of a struct that [`lattice!`](crate::lattice) or [`dot_store!`](crate::dot_store) made, as a tuple.
 /// The struct is encoded like this tuple.
@@ -68,6 +68,18 @@ macro_rules! __lattice_by_parts {
             let mut changes = Self::default();
             $(changes.$part = $crate::Lattice::take_changes(&mut self.$part, &earlier.$part)?;)+
             ::core::option::Option::Some(changes)
+        }
+
+        fn has_dropped_content(&self, earlier: &Self) -> bool {
+            $($crate::Lattice::has_dropped_content(&self.$part, &earlier.$part))||+
+        }
+
+        fn take_piece(&self, additions: &mut Self, budget: &mut usize) -> Self {
+            let mut piece = Self::default();
+            $(if *budget > 0 && !$crate::Lattice::is_bottom(&additions.$part) {
+                piece.$part = $crate::Lattice::take_piece(&self.$part, &mut additions.$part, budget);
+            })+
+            piece
         }
 
         fn tracks_replicas(&self) -> bool {
@@ -148,7 +160,7 @@ macro_rules! lattice {
         }
     ) => {
         $crate::__open_struct! {
-            States Struct
+            States UnknownStates Struct
             $(#[$attribute])*
             $visible struct $state { $($(#[$about])* $seen $part: $type,)+ }
         }
@@ -171,6 +183,14 @@ macro_rules! lattice {
                     $($part: version.lacking(stringify!($part), &self.$part),)+
                     unknown_fields: $crate::Versioned::since(&self.unknown_fields, version),
                 }
+            }
+
+            fn outline(&self, version: &Self::Version) -> $crate::Outline<Self> {
+                let mut outline = $crate::Outline::<Self>::default();
+                $(version.outline(stringify!($part), &self.$part).put_into(&mut outline, |state| &mut state.$part);)+
+                $crate::Versioned::outline(&self.unknown_fields, version)
+                    .put_into(&mut outline, |state| &mut state.unknown_fields);
+                outline
             }
 
             fn has_gaps(&self) -> bool {
@@ -207,6 +227,12 @@ macro_rules! lattice {
                 Self { $($part: $crate::Versioned::since(&self.$part, $part)),+ }
             }
 
+            fn outline(&self, ($($part,)+): &Self::Version) -> $crate::Outline<Self> {
+                let mut outline = $crate::Outline::<Self>::default();
+                $($crate::Versioned::outline(&self.$part, $part).put_into(&mut outline, |state| &mut state.$part);)+
+                outline
+            }
+
             fn has_gaps(&self) -> bool {
                 $($crate::Versioned::has_gaps(&self.$part))||+
             }
@@ -233,6 +259,12 @@ macro_rules! tuple {
 
             fn since(&self, version: &Self::Version) -> Self {
                 ($(self.$part.since(&version.$part),)+)
+            }
+
+            fn outline(&self, version: &Self::Version) -> Outline<Self> {
+                let mut outline = Outline::<Self>::default();
+                $(self.$part.outline(&version.$part).put_into(&mut outline, |state| &mut state.$part);)+
+                outline
             }
 
             fn has_gaps(&self) -> bool {

@@ -287,6 +287,23 @@ impl CausalContext {
         }
     }
 
+    /// Removes and returns the first dots, at most `budget` of them. Subtracts their number from `budget`.
+    pub(crate) fn take_first(&mut self, budget: &mut usize) -> Self {
+        let mut taken = Self::default();
+        for (replica, first, last) in self.ranges() {
+            if *budget == 0 {
+                break;
+            }
+            let more =
+                usize::try_from(last - first).map_or(*budget - 1, |rest| rest.min(*budget - 1));
+            taken.insert_span((replica, first, first + more as u64));
+            *budget -= more + 1;
+        }
+
+        self.remove_all(&taken);
+        taken
+    }
+
     /// The dots that are in both contexts.
     #[must_use]
     pub fn intersection(&self, other: &Self) -> Self {

@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::{Lattice, Versioned};
+use crate::{Lattice, Outline, Versioned};
 
 /// A grow-only map: a join keeps the keys of both sides, and joins the values of equal keys.
 ///
@@ -54,6 +54,57 @@ impl<K: Clone + Ord, T: Lattice> Lattice for BTreeMap<K, T> {
     fn tracks_replicas(&self) -> bool {
         self.values().any(T::tracks_replicas)
     }
+
+    /// Visits every key, because the standard map has no place for a journal. Its values can have one.
+    fn take_changes(&mut self, earlier: &Self) -> Option<Self> {
+        let mut changes = Self::new();
+        let mut earlier = earlier.iter().peekable();
+        for (key, value) in self {
+            let Some((_, before)) = earlier.next_if(|(other, _)| *other == key) else {
+                changes.insert(key.clone(), value.clone());
+                continue;
+            };
+
+            let delta = value.take_changes(before)?;
+            if !delta.is_bottom() {
+                changes.insert(key.clone(), delta);
+            }
+        }
+
+        // A key that was removed is never reached.
+        earlier.next().is_none().then_some(changes)
+    }
+
+    fn has_dropped_content(&self, earlier: &Self) -> bool {
+        let mut earlier = earlier.iter().peekable();
+        self.iter().any(|(key, value)| {
+            earlier
+                .next_if(|(other, _)| *other == key)
+                .is_some_and(|(_, before)| value.has_dropped_content(before))
+        })
+    }
+
+    fn take_piece(&self, additions: &mut Self, budget: &mut usize) -> Self {
+        let mut piece = Self::new();
+        while *budget > 0
+            && let Some((key, mut rest)) = additions.pop_first()
+        {
+            let part = match self.get(&key) {
+                Some(value) if !rest.is_bottom() => value.take_piece(&mut rest, budget),
+                _ => {
+                    *budget -= 1;
+                    piece.insert(key, T::default());
+                    continue;
+                }
+            };
+
+            if !rest.is_bottom() {
+                additions.insert(key.clone(), rest);
+            }
+            piece.insert(key, part);
+        }
+        piece
+    }
 }
 
 impl<K: Clone + Ord, T: Versioned> Versioned for BTreeMap<K, T> {
@@ -69,8 +120,33 @@ impl<K: Clone + Ord, T: Versioned> Versioned for BTreeMap<K, T> {
         missing(self, version, T::since)
     }
 
+    fn outline(&self, version: &Self::Version) -> Outline<Self> {
+        let empty = T::default().version();
+        let mut outline = Outline::<Self>::default();
+        for (key, value) in self {
+            let known = version.get(key);
+            outline.insert(key, value.outline(known.unwrap_or(&empty)));
+            if known.is_none() {
+                outline.additions.entry(key.clone()).or_default();
+            }
+        }
+        outline
+    }
+
     fn has_gaps(&self) -> bool {
         self.values().any(T::has_gaps)
+    }
+}
+
+impl<K: Clone + Ord, T: Lattice> Outline<BTreeMap<K, T>> {
+    /// Adds the outline of one value, unless it is empty.
+    pub(crate) fn insert(&mut self, key: &K, value: Outline<T>) {
+        if !value.additions.is_bottom() {
+            self.additions.insert(key.clone(), value.additions);
+        }
+        if !value.removals.is_bottom() {
+            self.removals.insert(key.clone(), value.removals);
+        }
     }
 }
 

@@ -1,11 +1,17 @@
 //! The grow-only set (G-Set).
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeSet, btree_set};
 use core::borrow::Borrow;
 use core::cmp::Ordering;
 use core::fmt;
+use core::hash::{Hash, Hasher};
 
 use crate::Lattice;
+use crate::lattice::changes_by_comparison;
+
+/// A smaller set is compared as a whole, and keeps no journal.
+const MIN_JOURNALED_ELEMENTS: usize = 32;
 
 /// A set whose elements are added and never removed (G-Set). A join is the union.
 ///
@@ -38,13 +44,19 @@ use crate::Lattice;
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct GSet<T> {
     elements: BTreeSet<T>,
+    journal: Journal<T>,
 }
+
+/// The elements that were added since the last [`Lattice::take_changes`]. Clones, equality and hashes ignore it.
+#[expect(clippy::box_collection, reason = "most sets have no journal")]
+struct Journal<T>(Option<Box<BTreeSet<T>>>);
 
 impl<T: Ord + Clone> GSet<T> {
     /// Adds an element and returns the delta: the element, or an empty set if it was already known.
     pub fn add(&mut self, element: T) -> Self {
         let mut delta = Self::default();
         if self.elements.insert(element.clone()) {
+            self.record(&element);
             delta.elements.insert(element);
         }
         delta
@@ -64,9 +76,38 @@ impl<T: Ord + Clone> GSet<T> {
     {
         self.elements.contains(element)
     }
+
+    /// Records a new element in the journal, if there is one. Gives up once a comparison is about as cheap.
+    #[inline]
+    fn record(&mut self, element: &T) {
+        if let Some(added) = &mut self.journal.0 {
+            added.insert(element.clone());
+            if added.len() > self.elements.len() / 8 {
+                self.journal.0 = None;
+            }
+        }
+    }
+
+    /// Returns the journal's elements that `earlier` lacks, unless this set evidently has another origin.
+    fn journaled_changes(&mut self, earlier: &Self) -> Option<Self> {
+        let mut added = *self.journal.0.take()?;
+        added.retain(|element| !earlier.contains(element));
+
+        let ends = [earlier.elements.first(), earlier.elements.last()];
+        let is_descendant = earlier.len() + added.len() == self.len()
+            && ends.into_iter().flatten().all(|end| self.contains(end));
+        is_descendant.then(|| Self::of(added))
+    }
 }
 
 impl<T> GSet<T> {
+    const fn of(elements: BTreeSet<T>) -> Self {
+        Self {
+            elements,
+            journal: Journal(None),
+        }
+    }
+
     /// The number of elements known here.
     pub fn len(&self) -> usize {
         self.elements.len()
@@ -104,23 +145,21 @@ impl<T> IntoIterator for GSet<T> {
 impl<T: Ord> Extend<T> for GSet<T> {
     /// Adds elements without returning a delta.
     fn extend<I: IntoIterator<Item = T>>(&mut self, elements: I) {
+        // The journal could only take elements that can be cloned. Without it, the set is compared as a whole.
+        self.journal.0 = None;
         self.elements.extend(elements);
     }
 }
 
 impl<T: Ord> FromIterator<T> for GSet<T> {
     fn from_iter<I: IntoIterator<Item = T>>(elements: I) -> Self {
-        Self {
-            elements: elements.into_iter().collect(),
-        }
+        Self::of(elements.into_iter().collect())
     }
 }
 
 impl<T> Default for GSet<T> {
     fn default() -> Self {
-        Self {
-            elements: BTreeSet::new(),
-        }
+        Self::of(BTreeSet::new())
     }
 }
 
@@ -129,6 +168,7 @@ impl<T: Ord + Clone> Lattice for GSet<T> {
         for element in &other.elements {
             if !self.elements.contains(element) {
                 self.elements.insert(element.clone());
+                self.record(element);
             }
         }
     }
@@ -138,9 +178,7 @@ impl<T: Ord + Clone> Lattice for GSet<T> {
     }
 
     fn difference(&self, known: &Self) -> Self {
-        Self {
-            elements: self.elements.difference(&known.elements).cloned().collect(),
-        }
+        Self::of(self.elements.difference(&known.elements).cloned().collect())
     }
 
     fn is_bottom(&self) -> bool {
@@ -150,6 +188,43 @@ impl<T: Ord + Clone> Lattice for GSet<T> {
     fn tracks_replicas(&self) -> bool {
         false
     }
+
+    fn take_changes(&mut self, earlier: &Self) -> Option<Self> {
+        let changes = self
+            .journaled_changes(earlier)
+            .or_else(|| changes_by_comparison(self, earlier));
+        self.journal.0 = (self.len() >= MIN_JOURNALED_ELEMENTS).then(Box::default);
+        changes
+    }
+
+    fn take_piece(&self, additions: &mut Self, budget: &mut usize) -> Self {
+        let mut piece = Self::default();
+        while *budget > 0
+            && let Some(element) = additions.elements.pop_first()
+        {
+            piece.elements.insert(element);
+            *budget -= 1;
+        }
+        piece
+    }
+}
+
+impl<T> Clone for Journal<T> {
+    fn clone(&self) -> Self {
+        Self(None)
+    }
+}
+
+impl<T> PartialEq for Journal<T> {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl<T> Eq for Journal<T> {}
+
+impl<T> Hash for Journal<T> {
+    fn hash<H: Hasher>(&self, _: &mut H) {}
 }
 
 impl<T: Ord + Clone> PartialOrd for GSet<T> {
@@ -215,7 +290,7 @@ mod wire {
                 }
                 elements.insert(element);
             }
-            Ok(GSet { elements })
+            Ok(GSet::of(elements))
         }
     }
 }

@@ -54,14 +54,28 @@ pub trait Lattice: Clone + Default + PartialEq {
     /// Returns the delta from `earlier` to this state, or `None` if this state lacks a part of `earlier`, as after an
     /// assignment.
     ///
-    /// `earlier` must include this state as it was at the previous call. A causal state then finds the delta in the time
-    /// that its changes took. Other states are compared as a whole.
+    /// `earlier` must include this state as it was at the previous call. A type that can be large keeps a journal from
+    /// the first call on, and then finds the delta in the time that its changes took. Others are compared as a whole.
     #[doc(hidden)]
     fn take_changes(&mut self, earlier: &Self) -> Option<Self> {
-        if self == earlier {
-            return Some(Self::default());
-        }
-        self.includes(earlier).then(|| self.difference(earlier))
+        changes_by_comparison(self, earlier)
+    }
+
+    /// True if this state has dropped deleted text that `earlier` still holds. No delta can express that. Call this
+    /// method before [`Lattice::take_changes`].
+    #[doc(hidden)]
+    fn has_dropped_content(&self, _earlier: &Self) -> bool {
+        false
+    }
+
+    /// Removes some items from the `additions` of an [`Outline`](crate::Outline), and returns them as a delta. Subtracts
+    /// their number from `budget`, which must not be 0. An item is a dot, an element, or a state that cannot be split.
+    ///
+    /// This state must include the one that made the outline. Items that it has removed since are left out.
+    #[doc(hidden)]
+    fn take_piece(&self, additions: &mut Self, budget: &mut usize) -> Self {
+        *budget -= 1;
+        core::mem::take(additions)
     }
 
     /// The join of two states, as a new one.
@@ -70,4 +84,12 @@ pub trait Lattice: Clone + Default + PartialEq {
         self.join(other);
         self
     }
+}
+
+/// Implements [`Lattice::take_changes`] without a journal.
+pub(crate) fn changes_by_comparison<T: Lattice>(state: &T, earlier: &T) -> Option<T> {
+    if state == earlier {
+        return Some(T::default());
+    }
+    state.includes(earlier).then(|| state.difference(earlier))
 }

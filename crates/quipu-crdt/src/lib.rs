@@ -51,7 +51,7 @@
 //! Make your application's state a struct of [`lattice!`], with one field for each collection. Keep values by key in an
 //! [`OrMap`], and change them with [`modify`](Causal::modify). It returns one delta with all changes of its closure. If
 //! the closure fails, nothing changes. Wrap a record, such as a struct or a document, in [`Nested`], so that it is gone
-//! or whole after a [`delete`](Causal::delete).
+//! or whole after a [`delete`](Causal::delete). The `..` lets the struct be stored and sent, and needs the feature `wire`.
 //!
 //! ```
 //! use quipu_crdt::{Cart, CartError, Lattice, OrMapState, PnCounter, fresh_replica_id, lattice};
@@ -61,6 +61,7 @@
 //!     struct Shop {
 //!         carts: OrMapState<String, Cart<String>>,
 //!         visits: PnCounter,
+//!         ..
 //!     }
 //! }
 //!
@@ -108,6 +109,7 @@
 //! - `wire`: [`wire`], states as compact bytes. It includes `serde`.
 //! - `dynamic`: `dynamic::AnyState`, a state whose type is known only at run time. It includes `wire`.
 //! - `serde_json`: a `serde_json::Value` converts into a [`Json`], so that a document accepts it.
+//! - `replica`: hidden items for the crate `quipu-replica`. It needs `std`.
 //!
 //! *Source* of the deltas: Almeida, Shoker and Baquero, *Delta State Replicated Data Types*, 2018.
 //!
@@ -127,7 +129,7 @@
 //! - `constructors.rs`, `iter.rs`: `new` and `IntoIterator` for all types.
 //! - `text/`: `plain.rs` is the simplest correct implementation and the reference for the fast one. `order.rs` places a
 //!   run, `integrate.rs` applies remote changes, `tree.rs` finds runs by position, `replicas.rs` finds them by id,
-//!   `pending.rs` holds early changes, `history.rs` is undo and redo.
+//!   `pending.rs` holds early changes, `history.rs` is undo and redo, `journal.rs` records the changed ids.
 //! - `encoding/`: the readable and the binary encoding. `wire.rs`: states as bytes with version and type. `legacy.rs`:
 //!   formats that only earlier releases write. `dynamic/`: decoding by kind, and values as JSON.
 //! - `tests/laws` checks each type against its specification, its test vectors and, in `tests/oracle`, the definitions
@@ -137,6 +139,8 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 extern crate alloc;
+#[cfg(feature = "replica")]
+extern crate std;
 
 mod amount;
 mod amount_counter;
@@ -235,6 +239,8 @@ pub use resettable_counter::ResettableCounter;
 pub use retire::StillAlive;
 pub use rw_set::RwSet;
 pub use text::Text;
+#[doc(hidden)]
+pub use version::Outline;
 pub use version::{Version, Versioned};
 pub use version_vector::VersionVector;
 pub use windowed_counter::{AddError, Added, Forgotten, TooFarAhead, WindowedCounter};

@@ -19,7 +19,9 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use core::borrow::Borrow;
 use core::num::NonZeroU64;
 
-use crate::{Causal, Dot, DotFun, Lattice, OrMap, Overflow, ReplicaId, Version, Versioned};
+use crate::{
+    Causal, Dot, DotFun, Lattice, OrMap, Outline, Overflow, ReplicaId, Version, Versioned,
+};
 
 /// Counts by key that go up and down, such as the views of pages. Keys can be removed.
 ///
@@ -417,6 +419,12 @@ impl<K: Clone + Ord> Lattice for PnCounterMap<K> {
         let state = self.state.take_changes(&earlier.state)?;
         Some(Self { state })
     }
+
+    fn take_piece(&self, additions: &mut Self, budget: &mut usize) -> Self {
+        Self {
+            state: self.state.take_piece(&mut additions.state, budget),
+        }
+    }
 }
 
 impl<K: Clone + Ord> Versioned for PnCounterMap<K> {
@@ -430,6 +438,14 @@ impl<K: Clone + Ord> Versioned for PnCounterMap<K> {
         Self {
             state: self.state.since(version),
         }
+    }
+
+    fn outline(&self, version: &Version) -> Outline<Self> {
+        let mut outline = Outline::<Self>::default();
+        self.state
+            .outline(version)
+            .put_into(&mut outline, |map| &mut map.state);
+        outline
     }
 
     fn has_gaps(&self) -> bool {

@@ -117,7 +117,7 @@ macro_rules! dot_store {
         }
     ) => {
         $crate::__open_struct! {
-            Stores StoreStruct
+            Stores Stores StoreStruct
             $(#[$attribute])*
             $visible struct $store { $($(#[$about])* $seen $part: $type,)+ }
         }

@@ -66,6 +66,15 @@ pub trait Versioned: Lattice {
     /// joining the result is the same as joining the whole state.
     fn since(&self, version: &Self::Version) -> Self;
 
+    /// Like [`Versioned::since`], for a result that is sent in pieces.
+    #[doc(hidden)]
+    fn outline(&self, version: &Self::Version) -> Outline<Self> {
+        Outline {
+            additions: self.since(version),
+            removals: Self::default(),
+        }
+    }
+
     /// True if this state has received a change but not all that came before it, so that it should ask a peer
     /// for the changes [`since`](Versioned::since) its version.
     ///
@@ -94,6 +103,25 @@ pub trait Versioned: Lattice {
         let delta = changed.difference(self);
         self.join(&delta);
         Ok(delta)
+    }
+}
+
+/// All that a peer lacks, in a form that can be sent in pieces. It is not a part of the public API.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct Outline<T> {
+    /// The input of [`Lattice::take_piece`]. **It must never be joined:** a causal state lists only its dots here, so a
+    /// join would remove their values.
+    pub additions: T,
+    /// A delta that must arrive last. Otherwise it could remove a total before the arrival of the one that replaces it.
+    pub removals: T,
+}
+
+impl<T> Outline<T> {
+    /// Moves this outline of a field into the outline of its struct.
+    pub fn put_into<U>(self, whole: &mut Outline<U>, field: impl Fn(&mut U) -> &mut T) {
+        *field(&mut whole.additions) = self.additions;
+        *field(&mut whole.removals) = self.removals;
     }
 }
 
@@ -243,6 +271,23 @@ impl<S: DotStore> Versioned for Causal<S> {
 
     fn since(&self, version: &Version) -> Self {
         Self::since(self, version)
+    }
+
+    fn outline(&self, version: &Version) -> Outline<Self> {
+        let unseen = self.context.difference(&version.seen);
+        let (live, outdated) = self.with_summary(|summary| {
+            let live = summary.live.intersection(&unseen);
+            summary.hide(&unseen);
+            (live, version.outdated(summary))
+        });
+
+        let removed = unseen
+            .difference(&live)
+            .joined(&outdated.intersection(&self.context));
+        Outline {
+            additions: Self::of(S::default(), live),
+            removals: Self::of(S::default(), removed),
+        }
     }
 
     fn has_gaps(&self) -> bool {

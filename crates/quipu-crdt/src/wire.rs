@@ -40,6 +40,9 @@
 //! with a flipped bit is still a counter. Add a checksum where states are stored or sent.
 
 mod convert;
+#[cfg(feature = "replica")]
+#[doc(hidden)]
+pub mod lossless;
 mod named;
 #[doc(hidden)]
 pub mod open;
@@ -288,6 +291,16 @@ fn decode_plain<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
 }
 
 fn decode_described<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
+    let state = T::deserialize(parse_described::<T>(bytes)?)
+        .map_err(|_| DecodeError::Malformed { at: bytes.len() })?;
+
+    #[cfg(feature = "replica")]
+    lossless::check(bytes, &state)?;
+    Ok(state)
+}
+
+/// Parses bytes of version 3, and converts them to the current form of `T`.
+fn parse_described<T: Encoded>(bytes: &[u8]) -> Result<Tree, DecodeError> {
     let (mut body, converter) = split_kinds::<T>(bytes)?;
     let tree = Tree::take(&mut body);
     let malformed = DecodeError::Malformed {
@@ -301,7 +314,7 @@ fn decode_described<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
     if let Some(converter) = converter {
         converter.convert_tree(&mut tree).ok_or(malformed)?;
     }
-    T::deserialize(tree).map_err(|_| malformed)
+    Ok(tree)
 }
 
 /// Checks the kinds after the version. Returns the remaining bytes, with a converter if they are an earlier form of `T`.

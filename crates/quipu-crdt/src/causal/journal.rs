@@ -14,6 +14,11 @@ pub(super) struct Journal(Option<Box<CausalContext>>);
 impl<S: DotStore> Causal<S> {
     /// Implements [`Lattice::take_changes`].
     pub(super) fn take_journal(&mut self, earlier: &Self) -> Option<Self> {
+        let is_unchanged = self.journal.0.as_ref().is_some_and(|dots| dots.is_empty());
+        if is_unchanged && self.context == earlier.context {
+            return Some(Self::default());
+        }
+
         let Some(mut dots) = self.journal.0.replace(Box::default()) else {
             return self.includes(earlier).then(|| self.difference(earlier));
         };

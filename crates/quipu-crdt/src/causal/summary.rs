@@ -21,6 +21,9 @@ pub(crate) const BLOCK: u64 = 1024;
 /// A state with more live dots than this keeps its summary.
 const MAX_UNCACHED_DOTS: u64 = 64;
 
+/// A summary with at most this many stale dots is always updated, and not replaced.
+const MAX_STALE_DOTS: u64 = 4096;
+
 /// For each replica, the blocks in which runs of live dots begin, ascending. Each entry is the number of a block and a
 /// hash of the runs that begin in it. A *run* is a maximal range of consecutive dots.
 pub(crate) type Blocks = BTreeMap<ReplicaId, Vec<(u64, [u8; 8])>>;
@@ -45,6 +48,7 @@ impl<S: DotStore> Causal<S> {
     pub(crate) fn with_summary<R>(&self, read: impl FnOnce(&mut Summary) -> R) -> R {
         let mut slot = self.summary.0.try_lock();
         let cached = slot.as_mut().and_then(|slot| slot.take());
+        let cached = cached.filter(|summary| summary.is_worth_updating());
         let is_new = cached.is_none();
         let mut summary = cached.unwrap_or_default();
 
@@ -70,6 +74,11 @@ impl<S: DotStore> Causal<S> {
 }
 
 impl Summary {
+    /// False if a new summary is cheaper. An update copies the values of the stale dots, and a new summary reads none.
+    fn is_worth_updating(&self) -> bool {
+        self.stale.len() <= MAX_STALE_DOTS.max(self.live.len() / 32)
+    }
+
     /// Leaves these dots out until the next request.
     pub(crate) fn hide(&mut self, dots: &CausalContext) {
         let none = CausalContext::default();

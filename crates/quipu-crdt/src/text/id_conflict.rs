@@ -54,7 +54,7 @@ impl Sequence {
 
     /// Returns known characters from `id` up to the sequence number `end` or earlier, and whether they are deleted.
     /// They are in the sequence, or wait for their origins. Returns `None` if `id` is unknown.
-    fn known_part(&self, id: Id, end: u32) -> Option<(Part<'_>, bool)> {
+    pub(super) fn known_part(&self, id: Id, end: u32) -> Option<(Part<'_>, bool)> {
         let count = end - id.seq;
         let replica = self.replicas.find(id.replica)?;
         if let Some(gap) = self.gap_before(Local {

@@ -24,6 +24,7 @@ mod edit;
 mod history;
 mod id_conflict;
 mod integrate;
+mod journal;
 mod knowledge;
 mod leaves;
 mod offset;
@@ -156,6 +157,10 @@ impl Text {
         at: Offset,
         text: &str,
     ) -> Result<Self, TextError> {
+        if let Some(journal) = self.journal() {
+            journal.record_writer(replica);
+        }
+
         let sequence = self.sequence_mut();
         match &sequence.insert(replica, at, text) {
             Ok(Some(inserted)) => Ok(Self::from_change(
@@ -180,9 +185,13 @@ impl Text {
     #[inline(always)]
     pub fn delete(&mut self, replica: ReplicaId, range: Range<Offset>) -> Result<Self, TextError> {
         let _ = replica;
-        let sequence = self.sequence_mut();
-        let deleted = sequence.delete(range)?;
-        Ok(Self::from_change(sequence.deletion_delta(deleted)))
+        let deleted = self.sequence_mut().delete(range)?;
+        if let Some(journal) = self.journal() {
+            return Ok(journal.record_deletion(deleted));
+        }
+        Ok(Self::from_change(
+            self.sequence_mut().deletion_delta(deleted),
+        ))
     }
 
     /// Joins `delta` and returns the edits with which an editor turns the old text into the new one.
@@ -302,6 +311,7 @@ impl Text {
 
     /// Joins `delta`, and records the resulting edits in `log`.
     fn join_logged(&mut self, delta: &Self, log: &mut Log) {
+        self.record(delta);
         match &delta.repr {
             Repr::Delta(change) => self.sequence_mut().join_change(change, log),
             Repr::Full(other) if self.is_bottom() => {
@@ -314,7 +324,8 @@ impl Text {
         }
     }
 
-    /// Returns the full data structure for writing. A small delta is converted first.
+    /// Returns the full data structure for writing. A small delta is converted first. The caller must record its change
+    /// in the [journal](Self::journal).
     #[inline]
     fn sequence_mut(&mut self) -> &mut Sequence {
         if let Repr::Delta(_) = &self.repr {
@@ -386,6 +397,15 @@ impl Lattice for Text {
             Repr::Delta(change) => *change == Change::default(),
             Repr::Full(sequence) => sequence.is_bottom(),
         }
+    }
+
+    fn take_changes(&mut self, earlier: &Self) -> Option<Self> {
+        self.take_journal(earlier)
+    }
+
+    fn has_dropped_content(&self, earlier: &Self) -> bool {
+        // The result of `without_deleted_text` has no journal.
+        matches!(&self.repr, Repr::Full(Whole::Built(sequence)) if sequence.lacks_text_of(&earlier.to_sequence()))
     }
 }
 

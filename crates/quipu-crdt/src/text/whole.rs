@@ -3,15 +3,16 @@
 use alloc::boxed::Box;
 use core::ops::{Deref, DerefMut};
 
+use super::journal::Journaled;
 use super::sequence::Sequence;
 #[cfg(feature = "wire")]
 use super::wire::Saved;
 
 /// A full sequence. A loaded sequence is decoded lazily, when more than its visible text is needed. Dereferencing it
 /// decodes it.
-#[derive(Clone)]
 pub(super) enum Whole {
     Built(Box<Sequence>),
+    Journaled(Box<Journaled>),
     #[cfg(feature = "wire")]
     Saved(Box<Saved>),
 }
@@ -22,6 +23,17 @@ impl From<Sequence> for Whole {
     }
 }
 
+impl Clone for Whole {
+    /// Leaves out the journal, so that a text which is overwritten by a clone is compared as a whole.
+    fn clone(&self) -> Self {
+        #[cfg(feature = "wire")]
+        if let Self::Saved(saved) = self {
+            return Self::Saved(saved.clone());
+        }
+        Sequence::clone(self).into()
+    }
+}
+
 impl Deref for Whole {
     type Target = Sequence;
 
@@ -29,6 +41,7 @@ impl Deref for Whole {
     fn deref(&self) -> &Sequence {
         match self {
             Self::Built(sequence) => sequence,
+            Self::Journaled(journaled) => &journaled.sequence,
             #[cfg(feature = "wire")]
             Self::Saved(saved) => saved.sequence(),
         }
@@ -44,6 +57,7 @@ impl DerefMut for Whole {
         }
         match self {
             Self::Built(sequence) => sequence,
+            Self::Journaled(journaled) => &mut journaled.sequence,
             #[cfg(feature = "wire")]
             Self::Saved(_) => unreachable!("built above"),
         }

@@ -6,6 +6,7 @@
 //! - `a_few_executions`: a sample of `laws` that is quick enough for plain `cargo test`.
 //! - `shared_ids`: replicas that are restored backups of one another. `amnesia`: a negative control, in which a replica
 //!   loses changes but keeps its id. `tests!` runs it only for types without `ALWAYS_JOINS`.
+//! - `pieces_and_journals`: the laws on which `quipu-replica` builds.
 //! - `size`: states and deltas do not grow with the number of edits.
 //! - `oracle`: executions that are compared with the definitions proved in Coq, see `tests/oracle`.
 //! - `vectors`: the script in `vectors/`. `corruption`: the decoders on corrupt states, see `decoding`.
@@ -40,6 +41,12 @@ macro_rules! tests {
             fn laws() {
                 examine::laws::<KindReplica<$type>>(NAME);
                 examine::laws_without_specification::<$type>(NAME);
+            }
+
+            #[test]
+            #[ignore = "slow: many random cases"]
+            fn pieces_and_journals() {
+                crate::pieces::check::<$type>();
             }
 
             #[test]
@@ -109,6 +116,7 @@ mod maxima;
 mod nested;
 #[path = "../oracle/mod.rs"]
 mod oracle;
+mod pieces;
 mod records;
 mod registers;
 #[path = "../released/mod.rs"]

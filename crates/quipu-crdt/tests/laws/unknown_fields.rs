@@ -3,12 +3,13 @@
 use quipu_crdt::wire::{self, Encoded};
 use quipu_crdt::{
     AmountCounter, BoundedCounter, CartState, DocumentState, GCounter, GSet, HyperLogLog, Lattice,
-    LwwRegister, NodeName, PnCounter, PnCounterMap, ReplicaId, RwSetState, Text, VersionVector,
-    Versioned, WindowedCounter, lattice,
+    LwwRegister, PnCounter, PnCounterMap, RwSetState, Text, VersionVector, Versioned,
+    WindowedCounter, lattice,
 };
 
 use crate::decoding::Euro;
 use crate::kind::{Kind, recoded};
+use crate::pieces::{check_journal, check_pieces, samples};
 
 lattice! {
     #[derive(Debug)]
@@ -17,22 +18,6 @@ lattice! {
 
 fn sent<To: Encoded>(state: &impl Encoded) -> To {
     wire::decode(&wire::encode(state)).expect("both releases read it")
-}
-
-/// The states and deltas of a random execution.
-fn samples<T: Kind>(rng: &mut fastrand::Rng) -> Vec<T> {
-    let commands = T::commands();
-    let mut replicas = [T::default(), T::default(), T::default()];
-    let mut samples = vec![T::default()];
-
-    for _ in 0..20 {
-        let at = rng.usize(..3);
-        let id = ReplicaId::new(NodeName::new(["n0", "n1", "n2"][at]), 1);
-        replicas[at].join(&samples[rng.usize(..samples.len())]);
-        samples.extend(replicas[at].perform_expanded(id, commands[rng.usize(..commands.len())]));
-        samples.push(replicas[at].clone());
-    }
-    samples
 }
 
 fn check<T: Kind, New: Versioned<Version = wire::StructVersion> + Encoded>(wrap: fn(T) -> New) {
@@ -61,6 +46,8 @@ fn check<T: Kind, New: Versioned<Version = wire::StructVersion> + Encoded>(wrap:
                 assert!(sent::<New>(merged) == new, "seed {seed}, way {way}");
             }
             assert_eq!(before.includes(&message), before == old, "seed {seed}");
+            assert_eq!(check_pieces(&old, &before), Ok(()), "seed {seed}");
+            assert_eq!(check_journal(&before, &message), Ok(()), "seed {seed}");
         }
     }
 }

@@ -146,8 +146,11 @@ impl UndoStep {
             selection: self.selection,
         };
         inverse.apply_renames(&renames);
+
+        let delta = Text::from_parts(Parts { runs, deleted });
+        text.record(&delta);
         Ok(Reversal {
-            delta: Text::from_parts(Parts { runs, deleted }),
+            delta,
             edits: log.edits,
             inverse,
             renames,

@@ -8,12 +8,14 @@
 //!
 //! - `opaque.rs`: the opaque forms, and their joins.
 //! - `stores.rs`, `states.rs`: the maps of `dot_store!` and of `lattice!`.
+//! - `unknown.rs`: the unknown fields that a struct of `lattice!` keeps, and their journal.
 //! - `field.rs`: the conversion of each state to its opaque form.
 
 mod field;
 mod opaque;
 mod states;
 mod stores;
+mod unknown;
 
 use alloc::string::String;
 pub use alloc::vec::Vec;
@@ -30,6 +32,7 @@ use super::{DecodeError, EncodeError, Kind, bytes_of, convert};
 pub use field::Field;
 pub use states::{States, StructVersion};
 pub use stores::Stores;
+pub use unknown::UnknownStates;
 
 /// The key of the opaque fields in human-readable formats. It is no identifier, so no field has this name.
 const OPAQUE: &str = "$fields";
@@ -76,7 +79,7 @@ pub trait OpenStruct: Default + Serialize + DeserializeOwned + 'static {
 #[macro_export]
 macro_rules! __open_struct {
     (
-        $opaque:ident $kind:ident
+        $opaque:ident $unknown:ident $kind:ident
         $(#[$attribute:meta])*
         $visible:vis struct $name:ident { $($(#[$about:meta])* $seen:vis $part:ident: $type:ty,)+ }
     ) => {
@@ -85,7 +88,7 @@ macro_rules! __open_struct {
         $visible struct $name {
             $($(#[$about])* $seen $part: $type,)+
             /// The fields that only other releases of the program know. Write `..Default::default()` in a literal.
-            $visible unknown_fields: $crate::wire::open::$opaque,
+            $visible unknown_fields: $crate::wire::open::$unknown,
         }
 
         const _: () = {
@@ -100,7 +103,7 @@ macro_rules! __open_struct {
                 const NAMES: &'static [&'static str] = &[$(stringify!($part)),+];
 
                 fn to_opaque(&self) -> Result<Self::Opaque, $crate::wire::EncodeError> {
-                    let mut fields = self.unknown_fields.clone();
+                    let mut fields: Self::Opaque = self.unknown_fields.clone().into();
                     $(fields.put(stringify!($part), &self.$part)?;)+
                     Result::Ok(fields)
                 }
@@ -110,7 +113,7 @@ macro_rules! __open_struct {
                 }
 
                 fn from_opaque(mut fields: Self::Opaque) -> Result<Self, $crate::wire::DecodeError> {
-                    Result::Ok(Self { $($part: fields.take(stringify!($part))?,)+ unknown_fields: fields })
+                    Result::Ok(Self { $($part: fields.take(stringify!($part))?,)+ unknown_fields: fields.into() })
                 }
 
                 fn from_positional(input: &mut &[u8]) -> Option<Self> {

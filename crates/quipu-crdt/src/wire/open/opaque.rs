@@ -35,17 +35,26 @@ impl OpaqueStore {
     }
 
     pub(super) fn decode<S: DotStore + Encoded>(&self) -> Result<S, DecodeError> {
-        let mut whole = Causal::<S>::default();
+        let mut whole: Option<Causal<S>> = None;
         for (bytes, spans) in group_by_blob(self.0.iter()) {
             let live = CausalContext::of_spans(spans);
-            let store: S = wire::decode(bytes)?;
+            let mut store: S = wire::decode(bytes)?;
             let dots = store.dots();
             if !dots.includes(&live) {
                 return Err(MISMATCH);
             }
-            whole.join(&store.unknown_to(&dots.difference(&live)).into());
+
+            // Usually there is one blob, all of which is alive. It is then never copied.
+            if dots != live {
+                store = store.part_within(&live);
+            }
+            let part = Causal::of(store, live);
+            match &mut whole {
+                Some(whole) => whole.join(&part),
+                None => whole = Some(part),
+            }
         }
-        Ok(whole.store)
+        Ok(whole.unwrap_or_default().store)
     }
 
     fn of_runs<'a>(runs: impl Iterator<Item = (Span, &'a Blob)>) -> Self {
@@ -89,6 +98,10 @@ impl DotStore for OpaqueStore {
 
     fn unknown_to(&self, context: &CausalContext) -> Self {
         Self::of_runs(self.0.outside(context))
+    }
+
+    fn part_within(&self, context: &CausalContext) -> Self {
+        Self::of_runs(self.0.within(context))
     }
 }
 

@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::Field;
 use super::opaque::{MISMATCH, Maxima, OpaqueStore};
 use crate::wire::{self, DecodeError, EncodeError, Encoded, Kind, bytes_of};
-use crate::{Causal, Lattice, Text, Versioned};
+use crate::{Causal, Lattice, Outline, Text, Versioned};
 
 /// States of unknown types, by path. A field of a struct in a struct has a path such as `stock.sold`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +25,14 @@ pub struct States {
 }
 
 impl States {
+    pub(super) const fn new() -> Self {
+        Self {
+            causal: BTreeMap::new(),
+            maxima: BTreeMap::new(),
+            texts: BTreeMap::new(),
+        }
+    }
+
     /// Adds a field under a new name.
     pub fn put<T: Field>(&mut self, name: &str, state: &T) -> Result<(), EncodeError> {
         if state.is_bottom() {
@@ -111,14 +119,24 @@ impl Versioned for States {
     }
 
     fn since(&self, version: &StructVersion) -> Self {
-        let mut maxima = self.maxima.clone();
-        maxima.retain(|path, maxima| version.digests.get(path) != Some(&digest(maxima)));
-
         Self {
             causal: version.lacking_of_all(&self.causal),
-            maxima,
+            maxima: version.lacking_maxima(&self.maxima),
             texts: version.lacking_of_all(&self.texts),
         }
+    }
+
+    fn outline(&self, version: &StructVersion) -> Outline<Self> {
+        let mut causal = Outline::<BTreeMap<_, _>>::default();
+        for (path, state) in &self.causal {
+            causal.insert(path, version.outline(path, state));
+        }
+
+        let mut outline = Outline::<Self>::default();
+        causal.put_into(&mut outline, |states| &mut states.causal);
+        outline.additions.maxima = version.lacking_maxima(&self.maxima);
+        outline.additions.texts = version.lacking_of_all(&self.texts);
+        outline
     }
 
     fn has_gaps(&self) -> bool {
@@ -154,6 +172,22 @@ impl StructVersion {
             Some(Ok(version)) => state.since(&version),
             Some(Err(_)) | None => state.clone(),
         }
+    }
+
+    /// Like [`StructVersion::lacking`], as an outline.
+    #[doc(hidden)]
+    pub fn outline<T: Versioned<Version: Encoded>>(&self, name: &str, state: &T) -> Outline<T> {
+        let version = self
+            .fields
+            .get(name)
+            .and_then(|bytes| wire::decode(bytes).ok());
+        state.outline(&version.unwrap_or_else(|| T::default().version()))
+    }
+
+    fn lacking_maxima(&self, states: &BTreeMap<String, Maxima>) -> BTreeMap<String, Maxima> {
+        let mut lacking = states.clone();
+        lacking.retain(|path, maxima| self.digests.get(path) != Some(&digest(maxima)));
+        lacking
     }
 
     fn lacking_of_all<T: Versioned<Version: Encoded>>(
