@@ -4,13 +4,13 @@
 
 #![allow(clippy::print_stderr, clippy::disallowed_methods)]
 
-use std::{env, error::Error, thread, time::Duration};
+use std::{env, error::Error, process, thread, time::Duration};
 
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use axum::{Router, body::Bytes, http::StatusCode};
 use quipu_crdt::{Cart, OrMapState, PnCounterMap, Writer, lattice};
-use quipu_replica::Replica;
+use quipu_replica::{Replica, ReplicaOptions};
 
 lattice! {
     struct Shop {
@@ -30,13 +30,27 @@ async fn main() -> Result<(), Box<dyn Error>> {
         return Err("usage: service NAME ADDRESS [PEER_ADDRESS]...".into());
     };
 
-    let shop = Replica::open(format!("{name}.data"), name).map_err(|error| error.to_string())?;
+    let shop = ReplicaOptions::new()
+        .dataset("shop")
+        .open(format!("{name}.data"), name)
+        .map_err(|error| error.to_string())?;
     let listener = tokio::net::TcpListener::bind(address).await?;
     eprintln!("{} listens on {}", shop.id(), listener.local_addr()?);
     for peer in peers {
         let (shop, url) = (shop.clone(), format!("http://{peer}/sync"));
         thread::spawn(move || sync_forever(&shop, &url));
     }
+
+    // A full disk fails only the writes. After any other failure of the disk, exit and let the supervisor restart us.
+    let mut changes = shop.watch();
+    thread::spawn(move || {
+        loop {
+            if let Err(error) = changes.wait(Duration::MAX) {
+                eprintln!("{error}");
+                process::exit(1);
+            }
+        }
+    });
 
     let answer = async |shop: App, request: Bytes| reply(|| shop.answer(&request));
     let routes = Router::new()
@@ -52,6 +66,7 @@ fn sync_forever(shop: &Replica<Shop>, url: &str) {
     let http = config.timeout_global(timeout).build().new_agent();
     let send = |request: &[u8]| http.post(url).send(request)?.body_mut().read_to_vec();
 
+    let mut changes = shop.watch();
     let mut was_ok = true;
     loop {
         let result = shop.sync_with(url, send);
@@ -59,7 +74,11 @@ fn sync_forever(shop: &Replica<Shop>, url: &str) {
             eprintln!("cannot synchronize with {url}, and will keep trying: {error}");
         }
         was_ok = result.is_ok();
-        thread::sleep(Duration::from_millis(100));
+
+        // Send each change at once. The timeout finds a peer that has restarted, or that does not call us.
+        if !was_ok || changes.wait(Duration::from_secs(1)).is_err() {
+            thread::sleep(Duration::from_millis(200));
+        }
     }
 }
 

@@ -2,10 +2,14 @@
 
 use std::collections::BTreeMap;
 
+/// The number of calls of [`Cache::age`] without an insertion after which an entry is dropped.
+pub(crate) const MAX_AGE: usize = 1000;
+
 /// A map with limits in entries and bytes. It drops the entries that were inserted longest ago.
 pub(crate) struct Cache<K, V> {
     entries: BTreeMap<K, Entry<V>>,
     insertions: u64,
+    age: usize,
     bytes: usize,
     max_entries: usize,
     max_bytes: usize,
@@ -22,6 +26,7 @@ impl<K: Copy + Ord, V> Cache<K, V> {
         Self {
             entries: BTreeMap::new(),
             insertions: 0,
+            age: 0,
             bytes: 0,
             max_entries,
             max_bytes,
@@ -32,6 +37,7 @@ impl<K: Copy + Ord, V> Cache<K, V> {
     pub(crate) fn insert(&mut self, key: K, value: V, bytes: usize) {
         self.remove(key);
         self.insertions += 1;
+        self.age = 0;
         self.bytes += bytes;
         let entry = Entry {
             value,
@@ -51,7 +57,21 @@ impl<K: Copy + Ord, V> Cache<K, V> {
         Some(entry.value)
     }
 
-    pub(crate) fn remove_oldest(&mut self) {
+    /// Counts an event, such as a request, in place of a clock. This frees the entries of abandoned transfers.
+    pub(crate) fn age(&mut self) {
+        self.age += 1;
+        if self.age == MAX_AGE {
+            self.age = 0;
+            self.remove_oldest();
+        }
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.entries.clear();
+        self.bytes = 0;
+    }
+
+    fn remove_oldest(&mut self) {
         let oldest = self.entries.iter().min_by_key(|(_, entry)| entry.insertion);
         if let Some((&key, _)) = oldest {
             self.remove(key);

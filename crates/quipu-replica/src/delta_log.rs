@@ -24,7 +24,8 @@ pub(crate) struct DeltaLog {
 struct Entry {
     /// The session that has made or sent the delta.
     source: Session,
-    delta: Box<[u8]>,
+    /// Missing if the delta is not passed on. Peers other than its source then catch up by their versions.
+    delta: Option<Box<[u8]>>,
 }
 
 impl DeltaLog {
@@ -38,10 +39,11 @@ impl DeltaLog {
     }
 
     /// Adds a delta, and drops the oldest ones if the log is full.
-    pub(crate) fn append(&mut self, source: Session, delta: &[u8]) {
+    pub(crate) fn append(&mut self, source: Session, delta: Option<&[u8]>) {
+        let delta = delta.filter(|delta| delta.len() <= self.max_bytes);
         let entry = Entry {
             source,
-            delta: delta.into(),
+            delta: delta.map(Box::from),
         };
         self.bytes += entry.bytes();
         self.entries.push_back(entry);
@@ -59,24 +61,44 @@ impl DeltaLog {
         Position(self.dropped + self.entries.len() as u64)
     }
 
-    /// Returns the deltas after a position, except those that came from `peer`. Returns `None` if some were dropped.
+    /// Drops all deltas.
+    pub(crate) fn clear(&mut self) {
+        self.dropped = self.head().0;
+        self.entries.clear();
+        self.bytes = 0;
+    }
+
+    /// Returns the deltas after a position, except those that came from `peer`, and the position after them. It stops once
+    /// they have `max_bytes`. Returns `None` if one of the deltas up to the head is missing.
     pub(crate) fn after(
         &self,
         position: Position,
         peer: Session,
-    ) -> Option<impl Iterator<Item = &[u8]>> {
+        max_bytes: usize,
+    ) -> Option<(Vec<&[u8]>, Position)> {
         let start = usize::try_from(position.0.checked_sub(self.dropped)?).ok()?;
-        let entries = self.entries.range(start..);
-        Some(
-            entries
-                .filter(move |entry| entry.source != peer)
-                .map(|entry| &*entry.delta),
-        )
+        let mut deltas = Vec::new();
+        let mut bytes = 0;
+        let mut end = position;
+
+        for entry in self.entries.range(start..) {
+            let delta = if entry.source == peer {
+                None
+            } else {
+                Some(entry.delta.as_deref()?)
+            };
+            if deltas.is_empty() || bytes < max_bytes {
+                deltas.extend(delta);
+                bytes += delta.map_or(0, <[u8]>::len);
+                end.0 += 1;
+            }
+        }
+        Some((deltas, end))
     }
 }
 
 impl Entry {
     fn bytes(&self) -> usize {
-        size_of::<Self>() + self.delta.len()
+        size_of::<Self>() + self.delta.as_ref().map_or(0, |delta| delta.len())
     }
 }

@@ -1,29 +1,33 @@
-//! The real [`Disk`]: a directory with the file `log`, and an ID file outside it.
+//! The real [`Disk`]: a directory with the file `log`, and an [`IdFile`] outside it.
 
-use std::ffi::OsStr;
-use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, TryLockError};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::ffi::OsStrExt;
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::Once;
-
-use xxhash_rust::xxh3::xxh3_128;
 
 use crate::error::Error;
+use crate::files::{Identity, Locked, at, is_unwritable, write_durably};
+use crate::id_file::IdFile;
 use crate::storage::{Claim, Disk};
 
-/// An ID file has this text, the two numbers of a [`Claim`], and the path of its first directory.
-const ID_MAGIC: &[u8] = b"quipu-replica id 1\n";
-const CLAIM_BYTES: usize = 16;
+static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
 
 pub(crate) struct Directory {
     /// Comes first, so that it is unlocked before the directory.
-    id_file: Option<Locked>,
+    id_file: Option<IdFile>,
+    /// The path of an ID file that could not be opened yet, because its disk is full or read-only.
+    missing_id_file: Option<PathBuf>,
     root: Locked,
-    log: PathBuf,
-    /// The log that this replica has written, with its device and inode.
-    written: Option<(File, (u64, u64))>,
+    log_path: PathBuf,
+    new_log_path: PathBuf,
+    /// The log that this replica has read or written.
+    log: Option<OpenLog>,
+    new_log: Option<OpenLog>,
+}
+
+struct OpenLog {
+    file: File,
+    identity: Identity,
 }
 
 impl Directory {
@@ -31,127 +35,182 @@ impl Directory {
     pub(crate) fn open(path: &Path, id_file: Option<&Path>) -> Result<Self, Error> {
         create_durably(path).map_err(at(path))?;
         let path = path.canonicalize().map_err(at(path))?;
-        let root = Locked::new(File::open(&path), &path)?;
+        let mut directory = Self {
+            id_file: None,
+            missing_id_file: None,
+            root: Locked::new(File::open(&path), &path)?,
+            log_path: path.join("log"),
+            new_log_path: path.join("log.new"),
+            log: None,
+            new_log: None,
+        };
 
         // Without an ID file, each start takes a new ID, which is always safe.
-        let id_file = match id_file {
-            Some(id_file) => Some(open_id_file(id_file, &path)?),
-            None => default_id_file(&path).and_then(|id_file| open_id_file(&id_file, &path).ok()),
-        };
-        Ok(Self {
-            id_file,
-            root,
-            log: path.join("log"),
-            written: None,
-        })
+        match id_file.map(|id_file| (id_file, IdFile::open(id_file, &path))) {
+            None => directory.id_file = IdFile::open_default(&path),
+            Some((id_file, Err(error))) if is_unwritable(&error) => {
+                directory.missing_id_file =
+                    Some(std::path::absolute(id_file).map_err(at(id_file))?);
+            }
+            Some((_, opened)) => directory.id_file = Some(opened?),
+        }
+
+        // A kill during a compaction leaves this file.
+        let _ = fs::remove_file(&directory.new_log_path);
+        Ok(directory)
     }
 
-    /// Fills `bytes` from the log. Fails with `NotFound` if its path now leads to another file, or to none.
-    fn read_written(&self, offset: usize, bytes: &mut [u8]) -> io::Result<()> {
-        let found = identity(&fs::metadata(&self.log)?);
-        match &self.written {
-            Some((file, written)) if *written == found => file.read_exact_at(bytes, offset as u64),
-            _ => Err(ErrorKind::NotFound.into()),
+    fn log(&self) -> &OpenLog {
+        self.log.as_ref().expect("opening reads or writes the log")
+    }
+
+    /// Opens the log for writing. Returns `None` if it is write-protected, or shared with a backup through a link.
+    fn open_exclusively(&self) -> io::Result<Option<OpenLog>> {
+        let found = fs::symlink_metadata(&self.log_path)?;
+        if found.is_symlink() || found.nlink() > 1 {
+            return Ok(None);
+        }
+
+        match File::options().read(true).write(true).open(&self.log_path) {
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(None),
+            opened => OpenLog::new(opened?).map(Some),
         }
     }
 
-    fn written(&self) -> &File {
-        &self.written.as_ref().expect("opening writes the log").0
+    fn sync_root(&self) -> Result<(), Error> {
+        self.root.file.sync_all().map_err(at(&self.root.path))
     }
 }
 
 impl Disk for Directory {
-    fn read_log(&self) -> Result<Option<Vec<u8>>, Error> {
-        match fs::read(&self.log) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            result => result.map(Some).map_err(at(&self.log)),
-        }
+    fn read_log(&mut self) -> Result<Option<Vec<u8>>, Error> {
+        let mut log = match File::open(&self.log_path).and_then(OpenLog::new) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            opened => opened.map_err(at(&self.log_path))?,
+        };
+
+        let mut bytes = Vec::new();
+        log.file
+            .read_to_end(&mut bytes)
+            .map_err(at(&self.log_path))?;
+        self.log = Some(log);
+        Ok(Some(bytes))
     }
 
     fn log_has(&self, offset: usize, bytes: &[u8]) -> Result<bool, Error> {
+        let log = self.log();
         let mut found = vec![0; bytes.len()];
-        match self.read_written(offset, &mut found) {
-            Ok(()) => Ok(found == bytes),
+        let read = log.file.read_exact_at(&mut found, offset as u64);
+
+        match read.and_then(|()| Identity::at(&self.log_path)) {
+            Ok(identity) => Ok(identity == log.identity && found == bytes),
             Err(error)
                 if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::UnexpectedEof) =>
             {
                 Ok(false)
             }
-            Err(error) => Err(at(&self.log)(error)),
+            Err(error) => Err(at(&self.log_path)(error)),
         }
+    }
+
+    fn make_writable(&mut self) -> Result<(), Error> {
+        let Some(log) = self.open_exclusively().map_err(at(&self.log_path))? else {
+            let bytes = fs::read(&self.log_path).map_err(at(&self.log_path))?;
+            self.write_new_log(&bytes)?;
+            return self.install_new_log();
+        };
+        if log.identity != self.log().identity {
+            return Err(Error::Replaced);
+        }
+        self.log = Some(log);
+
+        // A kill may have come between the last compaction's rename and its flush.
+        self.sync_root()
     }
 
     fn write_log(&mut self, offset: usize, bytes: &[u8]) -> Result<(), Error> {
-        write_durably(self.written(), offset, bytes).map_err(at(&self.log))
+        write_durably(&self.log().file, offset, bytes).map_err(at(&self.log_path))
     }
 
-    fn replace_log(&mut self, bytes: &[u8]) -> Result<(), Error> {
-        // Closing the old log first leaves a descriptor for the new one, even in a process at its limit.
-        self.written = None;
-        let temporary = self.log.with_extension("new");
-        let file = read_write()
-            .truncate(true)
-            .open(&temporary)
-            .map_err(at(&temporary))?;
-        write_durably(&file, 0, bytes).map_err(at(&temporary))?;
-
-        let metadata = file.metadata().map_err(at(&temporary))?;
-        self.written = Some((file, identity(&metadata)));
-
-        fs::rename(&temporary, &self.log).map_err(at(&self.log))?;
-        self.root.file.sync_all().map_err(at(&self.root.path))
+    fn extend_log(&mut self, length: usize, zeros: usize) -> Result<(), Error> {
+        for written in (0..zeros).step_by(ZEROS.len()) {
+            let chunk = &ZEROS[..ZEROS.len().min(zeros - written)];
+            let offset = (length + written) as u64;
+            self.log()
+                .file
+                .write_all_at(chunk, offset)
+                .map_err(at(&self.log_path))?;
+        }
+        Ok(())
     }
 
     fn truncate_log(&mut self, length: usize) -> Result<(), Error> {
-        self.written().set_len(length as u64).map_err(at(&self.log))
+        self.log()
+            .file
+            .set_len(length as u64)
+            .map_err(at(&self.log_path))
+    }
+
+    fn write_new_log(&mut self, bytes: &[u8]) -> Result<(), Error> {
+        let write = || {
+            let mut options = File::options();
+            options.read(true).write(true).create(true).truncate(true);
+            let log = OpenLog::new(options.open(&self.new_log_path)?)?;
+            write_durably(&log.file, 0, bytes).map(|()| log)
+        };
+
+        match write() {
+            Ok(log) => {
+                self.new_log = Some(log);
+                Ok(())
+            }
+            Err(error) => {
+                let _ = fs::remove_file(&self.new_log_path);
+                Err(at(&self.new_log_path)(error))
+            }
+        }
+    }
+
+    fn install_new_log(&mut self) -> Result<(), Error> {
+        fs::rename(&self.new_log_path, &self.log_path).map_err(at(&self.log_path))?;
+        self.log = self.new_log.take();
+        self.sync_root()
     }
 
     fn read_claim(&self) -> Option<Claim> {
-        let mut numbers = [[0; 8]; 2];
-        let file = &self.id_file.as_ref()?.file;
-        file.read_exact_at(numbers.as_flattened_mut(), ID_MAGIC.len() as u64)
-            .ok()?;
-
-        let [incarnation, digest] = numbers.map(u64::from_le_bytes);
-        Some(Claim {
-            incarnation,
-            digest,
-        })
+        self.id_file.as_ref()?.read()
     }
 
-    fn write_claim(&mut self, claim: Claim) -> Result<(), Error> {
-        let Some(Locked { file, path }) = &self.id_file else {
-            return Ok(());
-        };
-        let numbers = [claim.incarnation, claim.digest].map(u64::to_le_bytes);
-        write_durably(file, ID_MAGIC.len(), numbers.as_flattened()).map_err(at(path))
+    fn write_claim(&mut self, claim: &Claim) -> Result<(), Error> {
+        if let Some(path) = &self.missing_id_file {
+            self.id_file = Some(IdFile::open(path, &self.root.path)?);
+            self.missing_id_file = None;
+        }
+        self.id_file
+            .as_mut()
+            .map_or(Ok(()), |file| file.write(claim))
     }
-}
 
-/// A file or directory that no other replica uses. The operating system releases the lock when the process ends.
-struct Locked {
-    file: File,
-    path: PathBuf,
-}
-
-impl Locked {
-    fn new(file: io::Result<File>, path: &Path) -> Result<Self, Error> {
-        let file = file.map_err(at(path))?;
-        match file.try_lock() {
-            Ok(()) => Ok(Self {
-                file,
-                path: path.to_owned(),
-            }),
-            Err(TryLockError::WouldBlock) => Err(Error::Locked(path.to_owned())),
-            Err(TryLockError::Error(error)) => Err(at(path)(error)),
+    fn settle_claim(&mut self) {
+        if let Some(file) = &mut self.id_file {
+            file.settle();
         }
     }
 }
 
-impl Drop for Locked {
-    /// Closing is not enough while another thread starts a child process, which shares the descriptor for a moment.
+impl Drop for Directory {
+    /// Removes a new log that a failure has kept from being installed.
     fn drop(&mut self) {
-        let _ = self.file.unlock();
+        if self.new_log.is_some() {
+            let _ = fs::remove_file(&self.new_log_path);
+        }
+    }
+}
+
+impl OpenLog {
+    fn new(file: File) -> io::Result<Self> {
+        let identity = Identity::of(&file.metadata()?);
+        Ok(Self { file, identity })
     }
 }
 
@@ -169,106 +228,4 @@ fn create_durably(path: &Path) -> io::Result<()> {
         File::open(parent)?.sync_all()?;
     }
     Ok(())
-}
-
-fn read_write() -> OpenOptions {
-    let mut options = File::options();
-    options.read(true).write(true).create(true);
-    options
-}
-
-fn identity(file: &Metadata) -> (u64, u64) {
-    (file.dev(), file.ino())
-}
-
-fn write_durably(file: &File, offset: usize, bytes: &[u8]) -> io::Result<()> {
-    file.write_all_at(bytes, offset as u64)?;
-    file.sync_data()
-}
-
-fn open_id_file(path: &Path, directory: &Path) -> Result<Locked, Error> {
-    let refuse = |reason| Err(at(path)(io::Error::new(ErrorKind::InvalidInput, reason)));
-    let mut locked = Locked::new(read_write().open(path), path)?;
-    if path
-        .canonicalize()
-        .map_err(at(path))?
-        .starts_with(directory)
-    {
-        return refuse(
-            "the ID file would be copied with the replica's directory; put it elsewhere",
-        );
-    }
-
-    let content = fs::read(path).map_err(at(path))?;
-    if content.is_empty() {
-        let content = [
-            ID_MAGIC,
-            &[0; CLAIM_BYTES],
-            directory.as_os_str().as_bytes(),
-        ]
-        .concat();
-        locked.file.write_all(&content).map_err(at(path))?;
-    } else if !content.starts_with(ID_MAGIC) {
-        return refuse("it is not an ID file; choose another path");
-    }
-    Ok(locked)
-}
-
-/// Returns a path in Linux's shared memory, which no backup or disk snapshot includes. Other systems have none.
-fn default_id_file(directory: &Path) -> Option<PathBuf> {
-    static CLEAN_UP: Once = Once::new();
-
-    // Every user can create names in /dev/shm, so an existing directory may belong to somebody else.
-    let user = fs::metadata("/proc/self").ok()?.uid();
-    let id_files = PathBuf::from(format!("/dev/shm/quipu-replica-{user}"));
-    let _ = DirBuilder::new().mode(0o700).create(&id_files);
-    let found = fs::symlink_metadata(&id_files).ok()?;
-    if !found.is_dir() || found.uid() != user || found.mode() & 0o077 != 0 {
-        return None;
-    }
-    CLEAN_UP.call_once(|| remove_orphans(&id_files));
-
-    // The boot ID tells cloned machines apart even where /dev/shm is on a disk, as in a chroot.
-    let boot = fs::read("/proc/sys/kernel/random/boot_id").ok()?;
-    let name = xxh3_128(&[&boot, directory.as_os_str().as_bytes()].concat());
-    Some(id_files.join(format!("{name:032x}")))
-}
-
-/// Removes the ID files whose directories are gone. A failure only leaves a small file behind.
-fn remove_orphans(id_files: &Path) {
-    for entry in fs::read_dir(id_files).into_iter().flatten().flatten() {
-        if let Ok(content) = fs::read(entry.path())
-            && let Some(directory) = content
-                .strip_prefix(ID_MAGIC)
-                .and_then(|rest| rest.get(CLAIM_BYTES..))
-            && let Ok(false) = fs::exists(OsStr::from_bytes(directory))
-        {
-            let _ = fs::remove_file(entry.path());
-        }
-    }
-}
-
-fn at(path: &Path) -> impl Fn(io::Error) -> Error {
-    move |cause| Error::Io {
-        path: path.to_owned(),
-        cause,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_id_files_of_deleted_directories_are_removed() {
-        let [data, ids] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        for name in ["kept", "deleted"] {
-            Directory::open(&data.path().join(name), Some(&ids.path().join(name))).unwrap();
-        }
-        fs::remove_dir(data.path().join("deleted")).unwrap();
-
-        remove_orphans(ids.path());
-        assert!(ids.path().join("kept").exists());
-        assert!(!ids.path().join("deleted").exists());
-    }
 }

@@ -13,7 +13,10 @@ pub enum Error {
     #[error("another replica uses {0}; stop it, or choose another path")]
     Locked(PathBuf),
 
-    /// A file cannot be read or written. An update that fails in this way may be stored nevertheless.
+    /// A file cannot be read or written.
+    ///
+    /// If the log cannot grow, as on a full disk, the call changes nothing, and the replica keeps running. After any other
+    /// failed write it has [stopped](Self::Stopped), and the update may be stored nevertheless.
     #[error("cannot use {path}: {cause}")]
     Io {
         /// The file or directory.
@@ -48,6 +51,25 @@ pub enum Error {
     #[error("the data has another type than this replica's state: {0}")]
     WrongType(DecodeError),
 
+    /// The log or the peer belongs to another [set of data](crate::ReplicaOptions::dataset).
+    #[error(
+        "expected {}, but found {}; check the path or the address",
+        describe(expected.as_deref()),
+        describe(found.as_deref())
+    )]
+    OtherDataset {
+        /// The name with which this replica was opened.
+        expected: Option<String>,
+        /// The name in the log or the message.
+        found: Option<String>,
+    },
+
+    /// The log or the packet has a value with this field, which this program would drop. Nothing was changed.
+    #[error(
+        "a value has the field `{0}`, which this program does not know; upgrade it, or declare the field"
+    )]
+    UnknownField(String),
+
     /// The update was undone, because one of its values cannot be encoded.
     #[error(transparent)]
     Unwritable(EncodeError),
@@ -70,7 +92,7 @@ pub enum Error {
     )]
     Malformed,
 
-    /// A packet is larger than [`MAX_PACKET_BYTES`](crate::MAX_PACKET_BYTES), or a peer lacks more than 1 GiB.
+    /// A packet is larger than [`MAX_PACKET_BYTES`](crate::MAX_PACKET_BYTES), or a message that cannot be split exceeds 1 GiB.
     #[error("{bytes} bytes are more than the {limit} that a replica sends or receives")]
     TooLarge {
         /// The size.
@@ -79,7 +101,7 @@ pub enum Error {
         limit: usize,
     },
 
-    /// The exchange had to start over too often.
+    /// The exchange had to start over too often, or has not ended after 10,000 messages.
     #[error(
         "the peer keeps forgetting this exchange; check that all requests reach the same replica"
     )]
@@ -96,4 +118,11 @@ pub enum CallError<E> {
     /// The replica has failed.
     #[error(transparent)]
     Replica(#[from] Error),
+}
+
+fn describe(dataset: Option<&str>) -> String {
+    match dataset {
+        Some(name) => format!("the dataset `{name}`"),
+        None => "a dataset without a name".into(),
+    }
 }

@@ -1,9 +1,12 @@
 //! The checks of the fuzz target `replica`. This module is not a part of the public API.
 
 use std::convert::Infallible;
+use std::time::Duration;
 
 use quipu_crdt::{NodeName, ReplicaId};
 
+use crate::dataset::Dataset;
+use crate::delta_log::Session;
 use crate::error::Error;
 use crate::limits::Limits;
 use crate::log;
@@ -18,7 +21,7 @@ use crate::transfer::{Call, Responder, checksum};
 /// If refused input changes a replica, or if accepted input does not survive a restart.
 pub fn check<T: State>(input: &[u8]) {
     check_log::<T>(input.to_vec());
-    check_log::<T>(log::create(input.to_vec()).0);
+    check_log::<T>(log::create(None, input).0);
 
     let disk = MemoryDisk::default();
     let replica = open::<T>(&disk).expect("an empty disk opens");
@@ -38,7 +41,7 @@ pub fn check<T: State>(input: &[u8]) {
     // These exchanges may fail, but must end.
     let _ = replica.sync_with("peer", |request| Ok::<_, Infallible>(as_packet(request)));
     let _ = replica.sync_with("peer", |request| {
-        Responder::new(usize::MAX).reply(request, input.to_vec())
+        Responder::new(usize::MAX).reply(request, Session(0), input.to_vec())
     });
     check_restart(replica, &disk);
 }
@@ -65,12 +68,16 @@ fn check_restart<T: State>(replica: Replica<T>, disk: &MemoryDisk) {
 fn open<T: State>(disk: &MemoryDisk) -> Result<Replica<T>, Error> {
     let limits = Limits {
         part_bytes: 32,
+        piece_bytes: 32,
         compaction_bytes: 64,
+        messages: 8,
+        pause: Duration::ZERO,
         ..Limits::default()
     };
     Replica::on_disk(
         Box::new(disk.clone()),
         ReplicaId::new(NodeName::new("fuzz"), 0),
+        Dataset::default(),
         limits,
     )
 }
@@ -85,36 +92,40 @@ mod tests {
     use quipu_crdt::{PnCounterMap, wire};
 
     use super::*;
-    use crate::delta_log::Session;
-    use crate::gossip::{Gossip, Incoming};
+    use crate::gossip::Gossip;
+    use crate::gossip::tests::respond;
     use crate::simulation::seeds;
+    use crate::turn::Side;
 
     type Counts = PnCounterMap<String>;
 
     /// Returns a log, a state, and the messages and packets of an exchange with the session of [`check`].
-    fn valid_inputs() -> Vec<Vec<u8>> {
+    fn valid_inputs(format: u8) -> Vec<Vec<u8>> {
+        let limits = Limits {
+            piece_bytes: 1,
+            format,
+            ..Limits::default()
+        };
         let mut sides =
-            [0, 1].map(|side| Gossip::new(Session(side), Counts::default(), Limits::default()));
+            [0, 1].map(|side| Gossip::new(Session(side), None, limits, Counts::default(), 0));
         let id = ReplicaId::new(NodeName::new("peer"), 1);
-        let (mut log, mut tail) = log::create(wire::encode(&Counts::default()));
-        for key in ["tea", "milk", "tea"] {
+        let (mut log, mut tail) = log::create(None, &wire::encode(&Counts::default()));
+        for key in ["tea", "milk", "tea", "rum", "salt"] {
             let add = |counts: &mut Counts| counts.add(id, key.into(), 3);
-            sides[1].update(add).unwrap();
-            log.extend(tail.append(&sides[1].take_unwritten()));
+            sides[1].update(add, &mut |_| Ok(())).unwrap();
+            tail.append(&sides[1].take_unwritten(), &mut log);
         }
 
         let mut inputs = vec![log, wire::encode(sides[1].state())];
-        let mut message = sides[1].begin(None);
-        for side in [0, 1, 0, 1] {
+        let mut bytes = sides[1].begin(None).bytes;
+        for side in [0, 1].repeat(6) {
             for part_bytes in [10, 1000] {
-                let packet = Call::new(message.clone(), part_bytes).unwrap().request();
+                let packet = Call::new(bytes.clone(), part_bytes).unwrap().request();
                 inputs.push(packet[..packet.len() - 8].to_vec());
             }
 
-            let incoming = Incoming::decode(&message, Session(side as u64)).unwrap();
-            inputs.push(message);
-            sides[side].receive(&incoming).unwrap();
-            message = sides[side].respond(&incoming);
+            let next = respond(&mut sides[side], &bytes, Side::Calling);
+            inputs.push(std::mem::replace(&mut bytes, next));
         }
         assert_eq!(sides[0].state().get("tea"), 6);
         inputs
@@ -122,7 +133,7 @@ mod tests {
 
     #[test]
     fn mutated_input_is_refused_or_stored() {
-        let inputs = valid_inputs();
+        let inputs = [valid_inputs(1), valid_inputs(2)].concat();
         for seed in seeds(1000) {
             let mut rng = Rng::with_seed(seed);
             let mut input = rng.choice(&inputs).unwrap().clone();

@@ -1,17 +1,20 @@
 //! The state of a replica, and the messages that bring two replicas up to date.
 //!
-//! Requests and replies are the same [`Message`]: the deltas after the receiver's last receipt, and a receipt for the
-//! receiver's deltas. A replica that gets no changes in a message, because the sender cannot tell what it lacks,
-//! answers with its version:
+//! A message has the deltas after the receiver's last receipt, and a receipt for the receiver's deltas. A sender that
+//! cannot tell what the receiver lacks says so. It gets the receiver's version, and answers with a [`CatchUp`]:
 //!
 //! ```text
-//! first exchange    paris ──▶ tokyo    nothing
-//!                   paris ◀── tokyo    Tokyo's version
-//!                   paris ──▶ tokyo    the changes since that version, and Paris's version
-//!                   paris ◀── tokyo    the changes since that version, and a receipt
+//! first exchange    paris ──▶ tokyo    a greeting
+//!                   paris ◀── tokyo    a request for the version
+//!                   paris ──▶ tokyo    Paris's version
+//!                   paris ◀── tokyo    piece 1 of the changes since that version
+//!                   paris ──▶ tokyo    the number 1
+//!                   paris ◀── tokyo    the last piece
 //! each later one    paris ──▶ tokyo    new deltas, and a receipt
 //!                   paris ◀── tokyo    new deltas, and a receipt
 //! ```
+//!
+//! The same messages carry the other direction. Release 0.1.7 knows no pieces, and gets all changes in one message.
 //!
 //! A receipt holds between two [`Session`]s, and is never stored. A directory can lose changes only between sessions,
 //! so a receipt stays true however late it arrives, and whichever side is wiped, copied or restored.
@@ -20,73 +23,31 @@
 
 use std::mem;
 
-use quipu_crdt::wire::{self, Encoded};
-use serde::{Deserialize, Serialize};
-use serde_bytes::Bytes;
+use quipu_crdt::wire;
 
 use crate::cache::Cache;
+use crate::catch_up::{CatchUp, Parcel};
 use crate::delta_log::{DeltaLog, Position, Session};
 use crate::draft::Draft;
 use crate::error::{CallError, Error};
-use crate::limits::Limits;
-use crate::state::{Delta, State};
+use crate::limits::{Limits, MAX_MESSAGE_BYTES, MAX_TRANSFERS};
+use crate::message::{Ask, Header, Message, Offer};
+use crate::state::{Delta, State, encode_changes};
+use crate::turn::{Route, Side, Turn};
 
-#[derive(Serialize, Deserialize)]
-struct Message<'a> {
-    from: Session,
-    /// The session for which `receipt` and `changes` are meant. Any other one ignores them.
-    to: Option<Session>,
-    /// Makes each message unique, so that an old reply cannot pass for the answer to a new request.
-    #[serde(with = "postcard::fixint::le")]
-    number: u64,
-    /// The sender has all of the receiver's state up to this position.
-    receipt: Option<Position>,
-    /// The sender's own position.
-    head: Position,
-    /// All that the receiver lacks up to `head`. Empty if it lacks nothing, and missing if the sender cannot tell.
-    #[serde(borrow)]
-    changes: Option<&'a Bytes>,
-    /// The sender's version, if the receiver cannot tell otherwise what the sender lacks.
-    #[serde(borrow)]
-    version: Option<&'a Bytes>,
-}
+/// Reserves disk space for a delta of this size. A delta is applied only after that has succeeded.
+pub(crate) type Reserve<'a> = dyn FnMut(usize) -> Result<(), Error> + 'a;
 
-/// A decoded [`Message`]. Decoding comes first, and needs no lock.
+/// A received message, without its changes.
 pub(crate) struct Incoming<T: State> {
-    pub(crate) from: Session,
-    is_addressed: bool,
-    receipt: Option<Position>,
-    head: Position,
-    changes: Option<T>,
-    version: Option<T::Version>,
+    pub(crate) header: Header,
+    pub(crate) version: Option<T::Version>,
 }
 
-impl<T: State> Incoming<T> {
-    pub(crate) fn decode(bytes: &[u8], receiver: Session) -> Result<Self, Error> {
-        let Ok((message, [])) = postcard::take_from_bytes::<Message>(bytes) else {
-            return Err(Error::Malformed);
-        };
-
-        let is_addressed = message.to == Some(receiver);
-        let changes = match message.changes.filter(|_| is_addressed) {
-            None => None,
-            Some(bytes) if bytes.is_empty() => Some(T::default()),
-            Some(bytes) => Some(decode(bytes)?),
-        };
-        Ok(Self {
-            from: message.from,
-            is_addressed,
-            receipt: message.receipt.filter(|_| is_addressed),
-            head: message.head,
-            changes,
-            version: message.version.map(decode).transpose()?,
-        })
-    }
-
-    /// True if this reply has all that the receiver lacked, and confirms the receiver's state up to `goal`.
-    pub(crate) fn completes(&self, goal: Position) -> bool {
-        self.changes.is_some() && self.receipt >= Some(goal)
-    }
+/// An encoded message.
+pub(crate) struct Outgoing {
+    pub(crate) header: Header,
+    pub(crate) bytes: Vec<u8>,
 }
 
 /// The receipts between this session and another one.
@@ -96,29 +57,51 @@ struct Receipts {
     received: Option<Position>,
     /// This replica's position up to which the peer has everything.
     delivered: Option<Position>,
+    /// The number of the last piece that came from the peer.
+    piece: Option<u64>,
 }
 
 /// A replica without its disk. No result may leave the process before [`Gossip::head`] is durable.
 pub(crate) struct Gossip<T> {
     session: Session,
+    dataset: Option<String>,
+    limits: Limits,
     state: T,
+    /// The size of the last snapshot and all later deltas.
+    state_bytes: usize,
     draft: Draft<T>,
     recent: DeltaLog,
     /// The deltas for the next write. Each has a caller that waits for it, which limits their number.
     unwritten: Vec<Vec<u8>>,
+    /// True if the log holds deleted text that an update has dropped.
+    needs_snapshot: bool,
     receipts: Cache<Session, Receipts>,
+    catch_ups: Cache<Session, CatchUp<T>>,
+    turn: Turn,
     messages: u64,
 }
 
 impl<T: State> Gossip<T> {
-    pub(crate) fn new(session: Session, state: T, limits: Limits) -> Self {
+    pub(crate) fn new(
+        session: Session,
+        dataset: Option<String>,
+        limits: Limits,
+        state: T,
+        state_bytes: usize,
+    ) -> Self {
         Self {
             session,
+            dataset,
+            limits,
             state,
+            state_bytes,
             draft: Draft::default(),
             recent: DeltaLog::new(limits.recent_bytes),
             unwritten: Vec::new(),
+            needs_snapshot: false,
             receipts: Cache::new(limits.peers, 0),
+            catch_ups: Cache::new(MAX_TRANSFERS, MAX_MESSAGE_BYTES),
+            turn: Turn::new(),
             messages: 0,
         }
     }
@@ -127,54 +110,149 @@ impl<T: State> Gossip<T> {
     pub(crate) fn update<R, E>(
         &mut self,
         change: impl FnOnce(&mut T) -> Result<R, E>,
+        reserve: &mut Reserve,
     ) -> Result<R, CallError<E>> {
-        let (result, delta) = self.draft.run(&self.state, change)?;
-        if !delta.value.is_bottom() {
-            self.apply(self.session, delta);
+        let (result, update) = self.draft.run(&self.state, change)?;
+        if update.delta.value.is_bottom() && update.trimmed.is_none() {
+            return Ok(result);
         }
+        reserve(update.delta.bytes.len()).inspect_err(|_| self.draft.discard())?;
+
+        if let Some(trimmed) = update.trimmed {
+            self.state = trimmed;
+            self.needs_snapshot = true;
+            self.recent.clear();
+            self.catch_ups.clear();
+        }
+        self.recent.append(self.session, Some(&update.delta.bytes));
+        self.apply(update.delta);
         Ok(result)
     }
 
+    /// True if the changes of a message are meant for this session, and it has not received them yet.
+    pub(crate) fn lacks_changes_of(&self, message: &Header) -> bool {
+        let receipts = self.receipts_of(message.from);
+        match message.offer {
+            _ if !self.is_addressed(message) => false,
+            Offer::Changes { up_to } => receipts.received < Some(up_to),
+            Offer::Piece { number } => receipts.piece != Some(number),
+            Offer::NeedsVersion { .. } | Offer::Later => true,
+        }
+    }
+
     /// Joins the changes of a message, and records its receipt. An error changes nothing.
-    pub(crate) fn receive(&mut self, message: &Incoming<T>) -> Result<(), Error> {
+    ///
+    /// `changes` may be missing only if there are none, or if [`Gossip::lacks_changes_of`] has returned false.
+    pub(crate) fn receive(
+        &mut self,
+        message: &Header,
+        changes: Option<Delta<T>>,
+        side: Side,
+        reserve: &mut Reserve,
+    ) -> Result<(), Error> {
+        if !self.is_addressed(message) {
+            return Ok(());
+        }
         if message.receipt > Some(self.head()) {
             return Err(Error::Malformed);
         }
-
-        let mut receipts = self.receipts_of(message.from);
-        receipts.delivered = receipts.delivered.max(message.receipt);
-        if let Some(changes) = &message.changes {
-            self.join(message.from, changes)?;
-            receipts.received = receipts.received.max(Some(message.head));
+        if let Some(changes) = changes {
+            self.join(message, changes, reserve)?;
         }
 
-        self.receipts.insert(message.from, receipts, 0);
+        let peer = message.from;
+        let mut receipts = self.receipts_of(peer);
+        receipts.delivered = receipts.delivered.max(message.receipt);
+        match message.offer {
+            Offer::Changes { up_to } => {
+                receipts.received = receipts.received.max(Some(up_to));
+                self.turn.finish(Route { peer, side });
+            }
+            Offer::Piece { number } => receipts.piece = Some(number),
+            Offer::NeedsVersion { .. } | Offer::Later => self.turn.release(Route { peer, side }),
+        }
+        self.receipts.insert(peer, receipts, 0);
+
+        let is_delivered = |catch_up: &CatchUp<T>| receipts.delivered >= Some(catch_up.start);
+        if self.catch_ups.get(peer).is_some_and(is_delivered) {
+            self.catch_ups.remove(peer);
+        }
         Ok(())
     }
 
-    /// Returns the first message of an exchange, for the session that is expected to answer.
-    pub(crate) fn begin(&mut self, peer: Option<Session>) -> Vec<u8> {
-        let changes = peer.and_then(|peer| self.recent_changes(peer));
-        self.compose(peer, changes, None)
+    /// Returns the first message of an exchange. `last` is the peer's last response, if it is expected to answer again.
+    pub(crate) fn begin(&mut self, last: Option<&Header>) -> Outgoing {
+        let parcel = last
+            .and_then(|last| self.recent_changes(last))
+            .unwrap_or_else(|| self.need_version());
+        self.compose(last, &parcel, None)
     }
 
     /// Returns the message that follows a received one.
-    pub(crate) fn respond(&mut self, message: &Incoming<T>) -> Vec<u8> {
-        let changes = match &message.version {
-            Some(version) => Some(self.state.since(version)),
-            None => self.recent_changes(message.from),
-        };
+    pub(crate) fn respond(&mut self, message: &Incoming<T>, side: Side) -> Outgoing {
+        let header = &message.header;
+        if header.format == 1 {
+            return self.respond_in_format_1(message);
+        }
 
-        // A known peer that has only asked who answers here can probably continue from its receipt.
-        let can_continue =
-            !message.is_addressed && self.receipts_of(message.from).received.is_some();
-        let needs_version = message.changes.is_none() && !can_continue;
-        let version = needs_version.then(|| self.state.version());
-        self.compose(Some(message.from), changes, version)
+        let mut parcel = self
+            .catch_up(message)
+            .or_else(|| self.recent_changes(header))
+            .unwrap_or_else(|| self.need_version());
+        let ask = self.ask(header);
+
+        // An empty state has a type, so a caller with another one notices at once.
+        if header.is_greeting() && parcel.changes.is_empty() {
+            parcel.changes = wire::encode(&T::default());
+        }
+
+        // A replica that is catching up elsewhere would have to ask for the version again after each piece.
+        let route = Route {
+            peer: header.from,
+            side,
+        };
+        let needs_version = matches!(parcel.offer, Offer::NeedsVersion { .. });
+        let needs_turn = ask.is_some() && header.offer != Offer::NeedsVersion { is_large: false };
+        let is_refused = (needs_version || needs_turn) && self.turn.refuses(route);
+        if needs_version && is_refused {
+            parcel.offer = Offer::Later;
+        }
+
+        let ask = match (needs_turn, is_refused) {
+            (false, _) => ask,
+            (true, true) => None,
+            (true, false) if self.turn.take(route) => ask,
+            // The rest of an old catch-up may have arrived from another peer.
+            (true, false) => Some(Ask::CatchUp),
+        };
+        self.compose(Some(header), &parcel, ask)
+    }
+
+    /// Lets other exchanges take the turn of one that this replica has begun.
+    pub(crate) fn end_call(&mut self, peer: Session) {
+        let side = Side::Calling;
+        self.turn.release(Route { peer, side });
+    }
+
+    /// True if this replica has all of a peer's state up to a position.
+    pub(crate) fn has_received(&self, peer: Session, position: Position) -> bool {
+        self.receipts_of(peer).received >= Some(position)
     }
 
     pub(crate) fn take_unwritten(&mut self) -> Vec<Vec<u8>> {
         mem::take(&mut self.unwritten)
+    }
+
+    pub(crate) fn needs_snapshot(&self) -> bool {
+        self.needs_snapshot
+    }
+
+    /// Encodes the state for a compaction.
+    pub(crate) fn snapshot(&mut self) -> Vec<u8> {
+        let snapshot = wire::encode(&self.state);
+        self.state_bytes = snapshot.len();
+        self.needs_snapshot = false;
+        snapshot
     }
 
     pub(crate) fn state(&self) -> &T {
@@ -185,63 +263,190 @@ impl<T: State> Gossip<T> {
         self.recent.head()
     }
 
-    /// Joins a peer's changes. Only the new ones are stored and passed on, or deltas would circle forever.
-    fn join(&mut self, peer: Session, changes: &T) -> Result<(), Error> {
-        if changes.is_bottom() {
+    /// Joins a peer's changes. Only the new ones are passed on, or deltas would circle forever.
+    ///
+    /// A large catch-up is not passed on at all. The other peers probably have it, and their versions will tell.
+    fn join(
+        &mut self,
+        message: &Header,
+        changes: Delta<T>,
+        reserve: &mut Reserve,
+    ) -> Result<(), Error> {
+        if self.state.includes(&changes.value) {
             return Ok(());
         }
 
-        let new = changes.difference(&self.state);
-        if !new.is_bottom() {
-            let delta = Delta::new(&new)?;
-            self.draft.join(&delta.value);
-            self.apply(peer, delta);
-        }
+        let is_catch_up = matches!(message.offer, Offer::Piece { .. })
+            || self.receipts_of(message.from).received.is_none();
+        let is_passed_on = !is_catch_up || changes.bytes.len() <= self.limits.small_bytes;
+        let delta = if is_passed_on {
+            Delta::new(&changes.value.difference(&self.state))?
+        } else {
+            changes
+        };
+        reserve(delta.bytes.len())?;
+
+        self.recent
+            .append(message.from, is_passed_on.then_some(&delta.bytes));
+        self.draft.join(&delta.value);
+        self.apply(delta);
         Ok(())
     }
 
-    fn apply(&mut self, source: Session, delta: Delta<T>) {
+    fn apply(&mut self, delta: Delta<T>) {
         self.state.join(&delta.value);
-        self.recent.append(source, &delta.bytes);
+        self.state_bytes += delta.bytes.len();
         self.unwritten.push(delta.bytes);
     }
 
-    fn compose(
-        &mut self,
-        to: Option<Session>,
-        changes: Option<T>,
-        version: Option<T::Version>,
-    ) -> Vec<u8> {
-        let changes = changes.map(|changes| {
-            if changes.is_bottom() {
-                Vec::new()
-            } else {
-                wire::encode(&changes)
-            }
-        });
-        let version = version.map(|version| wire::encode(&version));
+    /// Returns the request that a peer's offer calls for.
+    fn ask(&self, message: &Header) -> Option<Ask> {
+        match message.offer {
+            _ if message.is_greeting() || self.has_received(message.from, message.head) => None,
+            // The message was meant for the session before a restart.
+            _ if !self.is_addressed(message) => Some(Ask::CatchUp),
+            Offer::NeedsVersion { .. } => Some(Ask::CatchUp),
+            Offer::Piece { number } => Some(Ask::PieceAfter(number)),
+            Offer::Changes { .. } | Offer::Later => None,
+        }
+    }
 
+    /// Returns the piece that a message asks for. Returns `None` if it asks for none, or its catch-up cannot continue.
+    fn catch_up(&mut self, message: &Incoming<T>) -> Option<Parcel> {
+        let header = &message.header;
+        let ask = header.ask.filter(|_| self.is_addressed(header))?;
+
+        let current = self.catch_ups.remove(header.from);
+        let is_newer = |catch_up: &CatchUp<T>| catch_up.asked_in < header.number;
+        let catch_up = match &message.version {
+            Some(version) if current.as_ref().is_none_or(is_newer) => {
+                let outline = self.state.outline(version);
+                let catch_up = CatchUp::new(outline, header.number, self.head());
+                self.advance(catch_up, header.from)?
+            }
+            _ => match current? {
+                repeated if !repeated.is_acknowledged_by(ask) => repeated,
+                current if current.has_additions() => self.advance(current, header.from)?,
+                _ => return None,
+            },
+        };
+
+        let piece = catch_up.piece.clone();
+        self.catch_ups
+            .insert(header.from, catch_up, piece.changes.len());
+        Some(piece)
+    }
+
+    /// Makes the next piece. It can be the last one only if the deltas since the start are still there.
+    fn advance(&self, mut catch_up: CatchUp<T>, peer: Session) -> Option<CatchUp<T>> {
+        let (additions, changes) = catch_up.take_additions(&self.state, self.limits.piece_bytes);
+        let later = if catch_up.has_additions() {
+            None
+        } else {
+            self.recent.after(catch_up.start, peer, usize::MAX)
+        };
+
+        catch_up.piece = match later {
+            Some((deltas, up_to)) => {
+                let rest = join_all::<T>(&deltas)?.joined(&catch_up.take_removals());
+                Parcel {
+                    offer: Offer::Changes { up_to },
+                    changes: if rest.is_bottom() {
+                        changes
+                    } else {
+                        encode_changes(&additions.joined(&rest))
+                    },
+                }
+            }
+            // The number of the message that first carries a piece is unique.
+            None => Parcel {
+                offer: Offer::Piece {
+                    number: self.messages + 1,
+                },
+                changes,
+            },
+        };
+        Some(catch_up)
+    }
+
+    /// Joins the deltas after the receipt of a message's sender. Returns `None` without a receipt, or if it is too old.
+    fn recent_changes(&self, message: &Header) -> Option<Parcel> {
+        let max_bytes = match message.format {
+            1 => usize::MAX,
+            _ if self.state.is_bottom() => {
+                return Some(Parcel::empty(Offer::Changes { up_to: self.head() }));
+            }
+            _ => self.limits.piece_bytes,
+        };
+
+        let delivered = self.receipts_of(message.from).delivered?;
+        let (deltas, up_to) = self.recent.after(delivered, message.from, max_bytes)?;
+        Some(Parcel {
+            offer: Offer::Changes { up_to },
+            changes: encode_changes(&join_all::<T>(&deltas)?),
+        })
+    }
+
+    fn need_version(&self) -> Parcel {
+        let is_large = self.state_bytes > self.limits.small_bytes;
+        Parcel::empty(Offer::NeedsVersion { is_large })
+    }
+
+    fn respond_in_format_1(&mut self, message: &Incoming<T>) -> Outgoing {
+        let header = &message.header;
+        let parcel = match &message.version {
+            Some(version) => Some(Parcel {
+                offer: Offer::Changes { up_to: self.head() },
+                changes: encode_changes(&self.state.since(version)),
+            }),
+            None => self.recent_changes(header),
+        };
+        let parcel = parcel.unwrap_or_else(|| self.need_version());
+
+        // A known peer that has only asked who answers here can probably continue from its receipt.
+        let needs_changes = if self.is_addressed(header) {
+            !matches!(header.offer, Offer::Changes { .. })
+        } else {
+            self.receipts_of(header.from).received.is_none()
+        };
+        self.compose(Some(header), &parcel, needs_changes.then_some(Ask::CatchUp))
+    }
+
+    /// Encodes a message to the sender of `last`, or a greeting without one.
+    fn compose(&mut self, last: Option<&Header>, parcel: &Parcel, ask: Option<Ask>) -> Outgoing {
         self.messages += 1;
-        let message = Message {
+        self.catch_ups.age();
+
+        let to = last.map(|last| last.from);
+        let header = Header {
+            format: last.map_or(1, |last| last.format),
             from: self.session,
             to,
             number: self.messages,
             receipt: to.and_then(|peer| self.receipts_of(peer).received),
             head: self.head(),
-            changes: changes.as_deref().map(Bytes::new),
-            version: version.as_deref().map(Bytes::new),
+            offer: parcel.offer,
+            ask,
         };
-        postcard::to_allocvec(&message).expect("numbers and bytes are always written")
+        let version = match ask {
+            Some(Ask::CatchUp) => wire::encode(&self.state.version()),
+            _ => Vec::new(),
+        };
+
+        let message = Message {
+            header,
+            dataset: self.dataset.as_deref(),
+            changes: &parcel.changes,
+            version: &version,
+        };
+        Outgoing {
+            header,
+            bytes: message.encode(self.limits.format),
+        }
     }
 
-    /// Joins the deltas after a peer's receipt. Returns `None` without a receipt, or if it is too old.
-    fn recent_changes(&self, peer: Session) -> Option<T> {
-        let delivered = self.receipts_of(peer).delivered?;
-        let mut changes = T::default();
-        for delta in self.recent.after(delivered, peer)? {
-            changes.join(&wire::decode(delta).ok()?);
-        }
-        Some(changes)
+    fn is_addressed(&self, message: &Header) -> bool {
+        message.to == Some(self.session)
     }
 
     fn receipts_of(&self, peer: Session) -> Receipts {
@@ -249,6 +454,13 @@ impl<T: State> Gossip<T> {
     }
 }
 
-fn decode<T: Encoded>(bytes: &Bytes) -> Result<T, Error> {
-    wire::decode(bytes).map_err(Error::WrongType)
+fn join_all<T: State>(deltas: &[&[u8]]) -> Option<T> {
+    let mut all = T::default();
+    for delta in deltas {
+        all.join(&wire::decode(delta).ok()?);
+    }
+    Some(all)
 }
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -21,44 +21,62 @@
 //! ```
 //!
 //! A [`Replica`] owns its ID, its log, and the record of what each peer lacks. It opens no socket, starts no thread and
-//! needs no async runtime. It runs on Unix. The example `service` serves likes and carts over HTTP.
+//! needs no async runtime. It runs on Unix. [`ReplicaOptions`] names its data, and a [`ChangeWatcher`] waits for changes.
+//! The example `service` serves likes and carts over HTTP.
 //!
 //! # Guarantees
 //! - A change is durable before a reader or a peer receives it.
 //! - Messages may be lost, late or repeated. A damaged one gets an error, and changes nothing.
 //! - A directory may be wiped, copied or restored from a backup. Later changes still count exactly once, and the peers
 //!   send back the earlier ones that they have.
-//! - The cost of an exchange depends on the changes since the last one. Only the first exchange after a restart or a
-//!   long absence reads the whole state.
+//! - A replica on a full disk can be read, and accepts writes again when there is room.
+//! - Replicas with different names for their data never merge. A value is never stored without one of its fields.
+//! - The cost of an exchange depends on the changes since the last one. A new peer receives about one copy of the state.
 //!
 //! # Code map
-//! Only `directory.rs` does I/O. `simulation.rs` runs all other files with faults, on the disk of `memory_disk.rs`.
-//! - `replica.rs`: the public handle, and its group commit. `state.rs`, `error.rs`, `limits.rs`: its vocabulary.
-//! - `draft.rs`: the copy of the state on which an update runs.
-//! - `gossip.rs`: the messages and their receipts. `delta_log.rs`: the recent deltas.
-//! - `transfer.rs`: messages in packets of a limited size. `cache.rs`: the bounded tables.
+//! Only `directory.rs`, `id_file.rs` and their `files.rs` do I/O. `simulation.rs` runs all other files with faults, on the
+//! disk of `memory_disk.rs`.
+//! - `replica.rs`, `options.rs`, `watcher.rs`: the public API. `state.rs`, `error.rs`, `limits.rs`: its vocabulary.
+//! - `commit.rs`: the locks, and the group commit. `draft.rs`: the copy of the state on which an update runs.
+//! - `gossip.rs`: the protocol and its receipts. `message.rs`: its format. `delta_log.rs`: the recent deltas.
+//! - `catch_up.rs`: a large state in pieces. `turn.rs`: the choice of the one peer that sends them.
+//! - `exchange.rs`: the calling and the answering side. `transfer.rs`: messages in packets of a limited size.
 //! - `storage.rs`: the order of writes, and the choice of the ID. `log.rs`: the format of the file.
+//! - `dataset.rs`: the name of the data. `cache.rs`, `lock.rs`: bounded tables, and locks.
 //! - `fuzz.rs`: the checks of the decoders.
 
 mod cache;
+mod catch_up;
+mod commit;
+mod dataset;
 mod delta_log;
 mod directory;
 mod draft;
 mod error;
+mod exchange;
+mod files;
 #[doc(hidden)]
 pub mod fuzz;
 mod gossip;
+mod id_file;
 mod limits;
+mod lock;
 mod log;
 mod memory_disk;
+mod message;
+mod options;
 mod replica;
 #[cfg(test)]
 mod simulation;
 mod state;
 mod storage;
 mod transfer;
+mod turn;
+mod watcher;
 
 pub use error::{CallError, Error};
 pub use limits::MAX_PACKET_BYTES;
+pub use options::ReplicaOptions;
 pub use replica::Replica;
 pub use state::State;
+pub use watcher::ChangeWatcher;

@@ -6,18 +6,23 @@
 //! payload   a list of byte strings as postcard writes it; each is a state as `wire::encode` writes it
 //! ```
 //!
+//! Format 1 has only such records. Format 2 is for a named set of data, and begins with one more record, whose payload is
+//! a [`Label`] as postcard writes it.
+//!
 //! Lengths and checksums have 8 bytes, lowest first. Checksums are XXH3. That of a header is seeded with its offset,
 //! so that a stored value which holds a log does not pass for records.
 
-use quipu_crdt::wire;
+use serde::Serialize;
 use serde_bytes::Bytes;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use crate::dataset::Label;
 use crate::error::Error;
-use crate::state::State;
+use crate::state::{State, decode_whole};
 
 const MAGIC: &[u8] = b"quipu-replica\n";
-const FORMAT: u8 = 1;
+const UNNAMED: u8 = 1;
+const NAMED: u8 = 2;
 
 /// The first and last byte of a record. It tells written space from unwritten space, which is zero.
 const MARK: u8 = 0xff;
@@ -31,7 +36,7 @@ pub(crate) const SECTOR_BYTES: usize = 512;
 pub(crate) struct Tail {
     /// The offset of the next record.
     pub(crate) end: usize,
-    /// The offset after the first record.
+    /// The offset after the snapshot.
     pub(crate) snapshot_end: usize,
     /// A hash of all records.
     pub(crate) digest: u64,
@@ -40,20 +45,38 @@ pub(crate) struct Tail {
 }
 
 impl Tail {
-    fn before_snapshot() -> Self {
+    fn before_records() -> Self {
         Self {
             end: MAGIC.len() + 1,
             ..Self::default()
         }
     }
 
-    /// Returns a record of encoded states, and moves past it.
-    pub(crate) fn append(&mut self, states: &[Vec<u8>]) -> Vec<u8> {
-        let states: Vec<&Bytes> = states.iter().map(|state| Bytes::new(state)).collect();
-        let payload = postcard::to_allocvec(&states).expect("bytes are always written");
-        let header = Header::of(&payload).encode(self.end);
-        self.advance(&payload);
-        [&header[..], &payload, &[MARK]].concat()
+    /// Appends a record of encoded states to `bytes`, and moves past it.
+    pub(crate) fn append(&mut self, states: &[impl AsRef<[u8]>], bytes: &mut Vec<u8>) {
+        let states: Vec<&Bytes> = states
+            .iter()
+            .map(|state| Bytes::new(state.as_ref()))
+            .collect();
+        bytes.reserve(
+            states
+                .iter()
+                .map(|state| max_record_bytes(state.len()))
+                .sum(),
+        );
+        self.append_payload(&states, bytes);
+    }
+
+    fn append_payload(&mut self, payload: &impl Serialize, bytes: &mut Vec<u8>) {
+        let start = bytes.len();
+        bytes.extend([0; HEADER_BYTES]);
+        *bytes =
+            postcard::to_extend(payload, std::mem::take(bytes)).expect("bytes are always written");
+
+        let (header, payload) = bytes[start..].split_at_mut(HEADER_BYTES);
+        self.advance(payload);
+        header.copy_from_slice(&self.last_header);
+        bytes.push(MARK);
     }
 
     fn advance(&mut self, payload: &[u8]) {
@@ -61,48 +84,89 @@ impl Tail {
         self.last_header = Header::of(payload).encode(self.end);
         self.digest = xxh3_64_with_seed(&self.last_header, self.digest);
         self.end += HEADER_BYTES + payload.len() + 1;
-        if self.snapshot_end == 0 {
-            self.snapshot_end = self.end;
-        }
     }
 }
 
-/// Returns a log that holds only this encoded state.
-pub(crate) fn create(snapshot: Vec<u8>) -> (Vec<u8>, Tail) {
-    let mut tail = Tail::before_snapshot();
-    let record = tail.append(&[snapshot]);
-    ([MAGIC, &[FORMAT], &record].concat(), tail)
+/// The most space that a state of this size takes, even in a record of its own.
+pub(crate) const fn max_record_bytes(state_bytes: usize) -> usize {
+    const MAX_LENGTH_BYTES: usize = 10;
+    HEADER_BYTES + 2 * MAX_LENGTH_BYTES + state_bytes + 1
 }
 
-/// Joins all records of a log. A torn last write is left out: nobody has seen its changes.
-pub(crate) fn replay<T: State>(log: &[u8]) -> Result<(T, Tail), Error> {
+/// Returns a log that holds only this encoded state.
+pub(crate) fn create(label: Option<&Label>, snapshot: &[u8]) -> (Vec<u8>, Tail) {
+    let format = if label.is_some() { NAMED } else { UNNAMED };
+    let mut bytes = [MAGIC, &[format]].concat();
+    let mut tail = Tail::before_records();
+    if let Some(label) = label {
+        tail.append_payload(label, &mut bytes);
+    }
+
+    tail.append(&[snapshot], &mut bytes);
+    tail.snapshot_end = tail.end;
+    (bytes, tail)
+}
+
+/// Returns the label of a log, and the position of its snapshot.
+pub(crate) fn read_label(log: &[u8]) -> Result<(Option<Label>, Tail), Error> {
+    let mut tail = Tail::before_records();
     match log.strip_prefix(MAGIC) {
-        Some([FORMAT, ..]) => {}
+        Some([UNNAMED, ..]) => return Ok((None, tail)),
+        Some([NAMED, ..]) => {}
         Some([format, ..]) => return Err(Error::UnknownFormat(*format)),
         _ => return Err(Error::Damaged { offset: 0 }),
     }
 
-    let mut state: Option<T> = None;
-    let mut tail = Tail::before_snapshot();
-    while let Some(payload) = intact_payload(log, tail.end) {
-        let Ok((deltas, [])) = postcard::take_from_bytes::<Vec<&[u8]>>(payload) else {
-            return Err(Error::Damaged { offset: tail.end });
-        };
+    let payload = intact_payload(log, tail.end).unwrap_or_default();
+    let Ok((label, [])) = postcard::take_from_bytes(payload) else {
+        return Err(Error::Damaged { offset: tail.end });
+    };
+    tail.advance(payload);
+    Ok((Some(label), tail))
+}
+
+/// Joins the snapshot at `tail` and all later records. A torn last write is left out: nobody has seen its changes.
+pub(crate) fn replay<T: State>(log: &[u8], mut tail: Tail) -> Result<(T, Tail), Error> {
+    // The snapshot is written atomically, so it is never torn.
+    let offset = tail.end;
+    let Some(&[snapshot]) = next_record(log, &mut tail)?.as_deref() else {
+        return Err(Error::Damaged { offset });
+    };
+    tail.snapshot_end = tail.end;
+
+    let mut state = decode_whole(snapshot)?;
+    let tail = replay_more(log, tail, &mut state)?;
+    Ok((state, tail))
+}
+
+/// Joins the records after `tail`, and returns their end.
+pub(crate) fn replay_more<T: State>(
+    log: &[u8],
+    mut tail: Tail,
+    state: &mut T,
+) -> Result<Tail, Error> {
+    while let Some(deltas) = next_record(log, &mut tail)? {
         for delta in deltas {
-            let delta = wire::decode(delta).map_err(Error::WrongType)?;
-            match &mut state {
-                Some(state) => state.join(&delta),
-                None => state = Some(delta),
-            }
+            state.join(&decode_whole(delta)?);
         }
-        tail.advance(payload);
     }
 
-    // The snapshot is written atomically, so it is never torn.
-    match state {
-        Some(state) if !is_damaged(log, tail.end) => Ok((state, tail)),
-        _ => Err(Error::Damaged { offset: tail.end }),
+    if is_damaged(log, tail.end) {
+        return Err(Error::Damaged { offset: tail.end });
     }
+    Ok(tail)
+}
+
+/// Returns the encoded states of the record at `tail`, and moves past it. Returns `None` if no intact record is there.
+fn next_record<'a>(log: &'a [u8], tail: &mut Tail) -> Result<Option<Vec<&'a [u8]>>, Error> {
+    let Some(payload) = intact_payload(log, tail.end) else {
+        return Ok(None);
+    };
+    let Ok((states, [])) = postcard::take_from_bytes(payload) else {
+        return Err(Error::Damaged { offset: tail.end });
+    };
+    tail.advance(payload);
+    Ok(Some(states))
 }
 
 fn intact_payload(log: &[u8], offset: usize) -> Option<&[u8]> {
@@ -185,7 +249,7 @@ impl Header {
 
 #[cfg(test)]
 mod tests {
-    use quipu_crdt::GSet;
+    use quipu_crdt::{GSet, wire};
 
     use super::*;
 
@@ -193,27 +257,36 @@ mod tests {
 
     /// Returns a log with one word in each record, and the offset of the last record.
     fn log_of(lengths: &[usize]) -> (Vec<u8>, usize) {
-        let (mut log, mut tail) = create(wire::encode(&Words::default()));
+        let (mut log, mut tail) = create(None, &wire::encode(&Words::default()));
         for &length in lengths {
             let word = Words::from_iter(["x".repeat(length)]);
-            log.extend(tail.append(&[wire::encode(&word)]));
+            tail.append(&[wire::encode(&word)], &mut log);
         }
         (log, tail.last_offset)
     }
 
     fn words(log: &[u8]) -> Option<usize> {
-        replay::<Words>(log).ok().map(|(words, _)| words.len())
+        let (_, start) = read_label(log).ok()?;
+        replay::<Words>(log, start)
+            .ok()
+            .map(|(words, _)| words.len())
     }
 
     #[test]
     fn every_flipped_bit_is_reported() {
-        let (log, _) = log_of(&[1, 2, 3]);
-        assert_eq!(words(&log), Some(3));
+        let label = Label {
+            name: "words".into(),
+            began_unnamed: false,
+        };
+        let (named, _) = create(Some(&label), &wire::encode(&Words::default()));
 
-        for bit in 0..8 * log.len() {
-            let mut damaged = [&log[..], &[0; 40]].concat();
-            damaged[bit / 8] ^= 1 << (bit % 8);
-            assert_eq!(words(&damaged), None, "bit {bit}");
+        for (log, count) in [(log_of(&[1, 2, 3]).0, 3), (named, 0)] {
+            assert_eq!(words(&log), Some(count));
+            for bit in 0..8 * log.len() {
+                let mut damaged = [&log[..], &[0; 40]].concat();
+                damaged[bit / 8] ^= 1 << (bit % 8);
+                assert_eq!(words(&damaged), None, "bit {bit}");
+            }
         }
     }
 

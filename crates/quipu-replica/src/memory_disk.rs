@@ -1,4 +1,4 @@
-//! A [`Disk`] in memory that can crash, for the simulation and the fuzzer.
+//! A [`Disk`] in memory that can crash and fill up, for the simulation and the fuzzer.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -14,11 +14,22 @@ pub(crate) struct MemoryDisk(Arc<Mutex<Files>>);
 #[derive(Default)]
 pub(crate) struct Files {
     pub(crate) log: Option<Vec<u8>>,
+    pub(crate) new_log: Option<Vec<u8>>,
     pub(crate) claim: Option<Claim>,
+    /// The room for both logs, in bytes, if it is limited.
+    pub(crate) capacity: Option<usize>,
     /// The number of writes so far.
     pub(crate) writes: usize,
-    /// The number of the write that fails, and a bit for each of its sectors that is written nevertheless.
+    /// The number of the write that fails, and a bit for each of its sectors that is written nevertheless. All later
+    /// writes fail too.
     pub(crate) crash: Option<(usize, u64)>,
+}
+
+impl Files {
+    fn free_bytes(&self) -> usize {
+        let used = self.log.as_ref().map_or(0, Vec::len);
+        self.capacity.unwrap_or(usize::MAX).saturating_sub(used)
+    }
 }
 
 impl MemoryDisk {
@@ -30,16 +41,16 @@ impl MemoryDisk {
     fn write(&self, write: impl FnOnce(&mut Files, u64)) -> Result<(), Error> {
         let files = &mut *self.files();
         files.writes += 1;
-        let Some((_, sectors)) = files.crash.filter(|(number, _)| *number == files.writes) else {
+        let Some((number, sectors)) = files.crash.filter(|(number, _)| *number <= files.writes)
+        else {
             write(files, u64::MAX);
             return Ok(());
         };
 
-        write(files, sectors);
-        Err(Error::Io {
-            path: "memory".into(),
-            cause: io::Error::other("crash"),
-        })
+        if number == files.writes {
+            write(files, sectors);
+        }
+        Err(failure(io::ErrorKind::Other))
     }
 
     fn write_atomically(&self, write: impl FnOnce(&mut Files)) -> Result<(), Error> {
@@ -52,7 +63,7 @@ impl MemoryDisk {
 }
 
 impl Disk for MemoryDisk {
-    fn read_log(&self) -> Result<Option<Vec<u8>>, Error> {
+    fn read_log(&mut self) -> Result<Option<Vec<u8>>, Error> {
         Ok(self.files().log.clone())
     }
 
@@ -60,6 +71,10 @@ impl Disk for MemoryDisk {
         let files = self.files();
         let rest = files.log.as_ref().and_then(|log| log.get(offset..));
         Ok(rest.is_some_and(|rest| rest.starts_with(bytes)))
+    }
+
+    fn make_writable(&mut self) -> Result<(), Error> {
+        Ok(())
     }
 
     fn write_log(&mut self, offset: usize, bytes: &[u8]) -> Result<(), Error> {
@@ -74,19 +89,55 @@ impl Disk for MemoryDisk {
         })
     }
 
-    fn replace_log(&mut self, bytes: &[u8]) -> Result<(), Error> {
-        self.write_atomically(|files| files.log = Some(bytes.to_vec()))
+    fn extend_log(&mut self, length: usize, zeros: usize) -> Result<(), Error> {
+        let written = zeros.min(self.files().free_bytes());
+        self.write_atomically(|files| {
+            files
+                .log
+                .get_or_insert_default()
+                .resize(length + written, 0);
+        })?;
+        if written < zeros {
+            return Err(failure(io::ErrorKind::StorageFull));
+        }
+        Ok(())
     }
 
     fn truncate_log(&mut self, length: usize) -> Result<(), Error> {
         self.write_atomically(|files| files.log.get_or_insert_default().truncate(length))
     }
 
-    fn read_claim(&self) -> Option<Claim> {
-        self.files().claim
+    fn write_new_log(&mut self, bytes: &[u8]) -> Result<(), Error> {
+        if bytes.len() > self.files().free_bytes() {
+            return Err(failure(io::ErrorKind::StorageFull));
+        }
+        self.write_atomically(|files| files.new_log = Some(bytes.to_vec()))
     }
 
-    fn write_claim(&mut self, claim: Claim) -> Result<(), Error> {
-        self.write_atomically(|files| files.claim = Some(claim))
+    fn install_new_log(&mut self) -> Result<(), Error> {
+        self.write_atomically(|files| files.log = files.new_log.take())
+    }
+
+    fn read_claim(&self) -> Option<Claim> {
+        self.files().claim.clone()
+    }
+
+    fn write_claim(&mut self, claim: &Claim) -> Result<(), Error> {
+        self.write_atomically(|files| files.claim = Some(claim.clone()))
+    }
+
+    fn settle_claim(&mut self) {
+        let _ = self.write_atomically(|files| {
+            if let Some(claim) = &mut files.claim {
+                claim.pending = None;
+            }
+        });
+    }
+}
+
+fn failure(kind: io::ErrorKind) -> Error {
+    Error::Io {
+        path: "memory".into(),
+        cause: kind.into(),
     }
 }

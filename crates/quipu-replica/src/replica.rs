@@ -1,26 +1,26 @@
-//! The public handle: [`Gossip`] and [`Storage`] behind a lock.
-//!
-//! Every call works on the state under the lock, and then waits until all that it has seen is durable. One waiting
-//! thread writes the deltas of all others, without the lock. This is a group commit.
+//! The public handle.
 
 use std::fmt;
 use std::path::Path;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
-use quipu_crdt::{NodeName, ReplicaId, fresh_replica_id, wire};
+use quipu_crdt::{NodeName, ReplicaId, fresh_replica_id};
 
-use crate::cache::Cache;
-use crate::delta_log::{Position, Session};
+use crate::commit::Committer;
+use crate::dataset::Dataset;
+use crate::delta_log::Session;
 use crate::directory::Directory;
 use crate::error::{CallError, Error};
-use crate::gossip::{Gossip, Incoming};
-use crate::limits::{Limits, MAX_MESSAGE_BYTES};
+use crate::exchange::Endpoint;
+use crate::gossip::Gossip;
+use crate::limits::Limits;
+use crate::options::ReplicaOptions;
 use crate::state::State;
 use crate::storage::{Disk, Storage};
-use crate::transfer::{Accepted, Call, MAX_TRANSFERS, Progress, Responder};
+use crate::watcher::ChangeWatcher;
 
-/// An exchange takes up to four messages. The rest allows for a peer that restarts during it.
-const MAX_MESSAGES: usize = 8;
+/// The room that an update needs before its closure runs. Undoing the closure would cost a copy of the state.
+const USUAL_DELTA_BYTES: usize = 1024;
 
 /// A durable replica of a state. See the [crate's example](crate).
 ///
@@ -28,28 +28,28 @@ const MAX_MESSAGES: usize = 8;
 /// Calls wait for the disk, so async code should make them in Tokio's `spawn_blocking` or `block_in_place`.
 #[derive(Clone)]
 pub struct Replica<T> {
-    shared: Arc<Shared<T>>,
-}
-
-struct Shared<T> {
     id: ReplicaId,
-    session: Session,
-    limits: Limits,
-    core: Mutex<Core<T>>,
-    write_ended: Condvar,
-    responder: Mutex<Responder>,
-    /// The session of each peer that has answered its last message.
-    sessions: Mutex<Cache<NodeName, Session>>,
-    /// Long transfers whose transport has failed.
-    interrupted: Mutex<Cache<NodeName, Call>>,
+    endpoint: Arc<Endpoint<T>>,
 }
 
-struct Core<T> {
-    gossip: Gossip<T>,
-    /// Missing while a thread writes, and after a failure.
-    storage: Option<Storage>,
-    durable: Position,
-    failure: Option<String>,
+impl ReplicaOptions {
+    /// Opens a replica with these options, as [`Replica::open`] describes.
+    ///
+    /// # Errors
+    /// Those of [`Replica::open`].
+    pub fn open<T: State>(
+        &self,
+        directory: impl AsRef<Path>,
+        name: &str,
+    ) -> Result<Replica<T>, Error> {
+        let directory = Directory::open(directory.as_ref(), self.id_file.as_deref())?;
+        Replica::on_disk(
+            Box::new(directory),
+            fresh_replica_id!(name),
+            self.dataset.clone(),
+            Limits::default(),
+        )
+    }
 }
 
 impl<T: State> Replica<T> {
@@ -58,64 +58,52 @@ impl<T: State> Replica<T> {
     /// The replica keeps its last ID only if its log is provably the one that it last wrote. The proof is a small
     /// *ID file* in `/dev/shm`, which no backup includes. After a reboot, in a new container and on systems other than
     /// Linux, the replica takes a new ID. That is always safe, but each ID that writes adds entries to the state.
-    /// [`open_with_id_file`](Self::open_with_id_file) avoids this.
+    /// [`ReplicaOptions::id_file`] avoids this.
+    ///
+    /// A replica that is opened this way merges with any peer whose data it can read. A service should
+    /// [name its data](ReplicaOptions::dataset) instead.
+    ///
+    /// An existing directory opens even on a full or read-only disk. Updates then fail until it can be written.
     ///
     /// # Errors
-    /// [`Error::Locked`], [`Error::Damaged`], [`Error::WrongType`], [`Error::UnknownFormat`] or [`Error::Io`]. A last
-    /// write that a crash has torn is dropped without an error.
+    /// [`Error::Locked`], [`Error::Damaged`], [`Error::OtherDataset`], [`Error::WrongType`], [`Error::UnknownField`],
+    /// [`Error::UnknownFormat`] or [`Error::Io`]. A last write that a crash has torn is no error.
     pub fn open(directory: impl AsRef<Path>, name: &str) -> Result<Self, Error> {
-        Self::in_directory(Directory::open(directory.as_ref(), None)?, name)
+        ReplicaOptions::new().open(directory, name)
     }
 
-    /// Like [`open`](Self::open), with the ID file at a path of your choice. The replica keeps its ID for as long as
-    /// that file lasts. On a disk, the file costs a second flush for each write.
-    ///
-    /// **Never copy or restore the ID file,** not even as a part of a disk snapshot. Deleting it is safe.
+    /// Like [`open`](Self::open), with the [ID file](ReplicaOptions::id_file) at a path of your choice.
     pub fn open_with_id_file(
         directory: impl AsRef<Path>,
         name: &str,
         id_file: impl AsRef<Path>,
     ) -> Result<Self, Error> {
-        Self::in_directory(
-            Directory::open(directory.as_ref(), Some(id_file.as_ref()))?,
-            name,
-        )
-    }
-
-    fn in_directory(directory: Directory, name: &str) -> Result<Self, Error> {
-        Self::on_disk(
-            Box::new(directory),
-            fresh_replica_id!(name),
-            Limits::default(),
-        )
+        ReplicaOptions::new().id_file(id_file).open(directory, name)
     }
 
     /// Opens a replica. The incarnation of `fresh_id` must be new among all replicas.
     pub(crate) fn on_disk(
         disk: Box<dyn Disk>,
         fresh_id: ReplicaId,
+        dataset: Dataset,
         limits: Limits,
     ) -> Result<Self, Error> {
-        let (storage, state) = Storage::open(disk, fresh_id, limits.compaction_bytes)?;
-        let session = Session(fresh_id.incarnation);
+        let (storage, state) = Storage::open(disk, fresh_id, &dataset, limits.compaction_bytes)?;
+        let id = storage.id();
+        let dataset = dataset.with_defaults_of(storage.label());
 
-        let shared = Shared {
-            id: storage.id(),
+        let session = Session(fresh_id.incarnation);
+        let gossip = Gossip::new(
             session,
+            dataset.name.clone(),
             limits,
-            core: Mutex::new(Core {
-                gossip: Gossip::new(session, state, limits),
-                storage: Some(storage),
-                durable: Position::default(),
-                failure: None,
-            }),
-            write_ended: Condvar::new(),
-            responder: Mutex::new(Responder::new(limits.part_bytes)),
-            sessions: Mutex::new(Cache::new(limits.peers, 0)),
-            interrupted: Mutex::new(Cache::new(MAX_TRANSFERS, MAX_MESSAGE_BYTES)),
-        };
+            state,
+            storage.bytes(),
+        );
+        let endpoint = Endpoint::new(Committer::new(gossip, storage), dataset, limits);
         Ok(Self {
-            shared: Arc::new(shared),
+            id,
+            endpoint: Arc::new(endpoint),
         })
     }
 
@@ -138,20 +126,36 @@ impl<T: State> Replica<T> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
+    /// A change that cannot fail, such as a removal from a set, needs an `Ok` with an error type:
+    ///
+    /// ```
+    /// use std::convert::Infallible;
+    ///
+    /// # let directory = tempfile::tempdir()?;
+    /// let tags = quipu_replica::Replica::<quipu_crdt::OrSetState<String>>::open(&directory, "paris")?;
+    /// tags.update(|tags, me| Ok::<_, Infallible>(tags.remove(me, "tea")))?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
     /// # Errors
     /// An error or a panic of the closure undoes all its changes, and the next update then copies the whole state. So do
     /// [`Error::Unwritable`], [`Error::Unreadable`] and [`Error::Overwritten`].
     ///
-    /// After any other error, the replica has [stopped](Error::Stopped), and the change may or may not be stored.
+    /// On a full disk, the update fails with [`Error::Io`] and changes nothing. After any other error, the replica has
+    /// [stopped](Error::Stopped), and the change may or may not be stored.
     ///
     /// # Cost
-    /// A `PnCounterMap` and the causal types, such as `OrMapState`, record their changes. Each update compares the other
-    /// types as a whole, which is slow for a large `BTreeMap`, `GSet` or `Text`.
+    /// An update costs what it changes. Only a standard `BTreeMap` cannot record its changes, so each update visits its keys.
     pub fn update<R, E>(
         &self,
         change: impl FnOnce(&mut T, ReplicaId) -> Result<R, E>,
     ) -> Result<R, CallError<E>> {
-        self.durably(|core| core.gossip.update(|state| change(state, self.id())))?
+        self.endpoint.committer.durably(|gossip, space| {
+            space.ensure(USUAL_DELTA_BYTES)?;
+            gossip.update(|state| change(state, self.id), &mut |bytes| {
+                space.reserve(bytes)
+            })
+        })?
     }
 
     /// Reads the state, and returns the closure's result once all that it has seen is durable.
@@ -159,17 +163,26 @@ impl<T: State> Replica<T> {
     /// The closure runs under the replica's lock, so it must not call the replica.
     ///
     /// # Errors
-    /// A read fails only if a write has failed. The replica has then [stopped](Error::Stopped).
+    /// A read fails only if the replica has [stopped](Error::Stopped).
     pub fn read<R>(&self, read: impl FnOnce(&T) -> R) -> Result<R, Error> {
-        self.durably(|core| read(core.gossip.state()))
+        self.endpoint
+            .committer
+            .durably(|gossip, _| read(gossip.state()))
+    }
+
+    /// Returns a watcher that waits for the changes from now on, local or received.
+    pub fn watch(&self) -> ChangeWatcher {
+        self.endpoint.committer.watch()
     }
 
     /// Exchanges changes with a peer, in both directions. On success, each side has stored all that the other one had
-    /// when the call began. Call it regularly for each peer.
+    /// when the call began. Call it for each peer [after a change](Self::watch), and regularly.
     ///
     /// `send` carries a request to the peer's [`answer`](Self::answer), and returns the reply. It needs a timeout. It
     /// usually runs once, and no lock is held meanwhile. `peer` is any name that you always use for this peer, such as
     /// its URL. A wrong name costs only time.
+    ///
+    /// A side that is far behind catches up in pieces, from one peer at a time. Its other exchanges wait meanwhile.
     ///
     /// # Errors
     /// The error of `send`, those of [`answer`](Self::answer) for a bad reply, or [`Error::UnstablePeer`]. Calling again
@@ -177,37 +190,9 @@ impl<T: State> Replica<T> {
     pub fn sync_with<B: AsRef<[u8]>, E>(
         &self,
         peer: &str,
-        mut send: impl FnMut(&[u8]) -> Result<B, E>,
+        send: impl FnMut(&[u8]) -> Result<B, E>,
     ) -> Result<(), CallError<E>> {
-        let peer = NodeName::new(peer);
-        let goal = self.durably(|core| core.gossip.head())?;
-
-        // The response to an interrupted call may be old, so it does not end the exchange.
-        let interrupted = lock(&self.shared.interrupted).remove(peer);
-        let mut response = match interrupted {
-            Some(call) => self.finish(call, peer, &mut send)?,
-            None => None,
-        };
-
-        for _ in 0..MAX_MESSAGES {
-            // Only a response puts the session back. An unreachable peer so gets empty messages, and not a backlog that
-            // would have to be joined again for each attempt.
-            let session = lock(&self.shared.sessions).remove(peer);
-            let message = self.durably(|core| match &response {
-                Some(response) => core.gossip.respond(response),
-                None => core.gossip.begin(session),
-            })?;
-
-            let call = Call::new(message, self.shared.limits.part_bytes)?;
-            response = self.finish(call, peer, &mut send)?;
-            if response
-                .as_ref()
-                .is_some_and(|response| response.completes(goal))
-            {
-                return Ok(());
-            }
-        }
-        Err(Error::UnstablePeer.into())
+        self.endpoint.sync_with(NodeName::new(peer), send)
     }
 
     /// Answers a request of a peer's [`sync_with`](Self::sync_with).
@@ -215,143 +200,25 @@ impl<T: State> Replica<T> {
     /// **Authenticate the caller first.** A peer can read and change the whole state.
     ///
     /// # Errors
-    /// [`Error::Malformed`], [`Error::TooLarge`], [`Error::WrongType`] or [`Error::UnknownFormat`] for a bad request,
-    /// which changes nothing. The call also fails if the replica has [stopped](Error::Stopped).
+    /// [`Error::Malformed`], [`Error::TooLarge`], [`Error::OtherDataset`], [`Error::WrongType`], [`Error::UnknownField`] or
+    /// [`Error::UnknownFormat`] for a bad request, which changes nothing. The call also fails if the disk has no room for
+    /// the peer's changes, or if the replica has [stopped](Error::Stopped).
     pub fn answer(&self, request: &[u8]) -> Result<Vec<u8>, Error> {
-        let accepted = lock(&self.shared.responder).accept(request)?;
-        let message = match accepted {
-            Accepted::Reply(reply) => return Ok(reply),
-            Accepted::Message(bytes) => Incoming::decode(&bytes, self.shared.session)?,
-        };
-
-        let response = self.durably(|core| {
-            core.gossip.receive(&message)?;
-            Ok::<_, Error>(core.gossip.respond(&message))
-        })??;
-        lock(&self.shared.responder).reply(request, response)
+        self.endpoint.answer(request)
     }
 
     /// The ID under which this replica writes. It may be another one after the next [`open`](Self::open).
     pub fn id(&self) -> ReplicaId {
-        self.shared.id
-    }
-
-    /// Runs a call to its end, and receives the response. Returns `None` if the peer has forgotten the call.
-    fn finish<B: AsRef<[u8]>, E>(
-        &self,
-        mut call: Call,
-        peer: NodeName,
-        send: &mut impl FnMut(&[u8]) -> Result<B, E>,
-    ) -> Result<Option<Incoming<T>>, CallError<E>> {
-        let bytes = loop {
-            let request = call.request();
-            let reply = match send(&request) {
-                Ok(reply) => reply,
-                Err(error) => {
-                    if let Some(bytes) = call.resumable_bytes() {
-                        lock(&self.shared.interrupted).insert(peer, call, bytes);
-                    }
-                    return Err(CallError::Closure(error));
-                }
-            };
-
-            match call.advance(&request, reply.as_ref())? {
-                Progress::Unfinished(next) => call = next,
-                Progress::Response(bytes) => break bytes,
-                Progress::Forgotten => return Ok(None),
-            }
-        };
-
-        let response = Incoming::decode(&bytes, self.shared.session)?;
-        self.durably(|core| core.gossip.receive(&response))??;
-        lock(&self.shared.sessions).insert(peer, response.from, 0);
-        Ok(Some(response))
-    }
-
-    /// Runs `work` under the lock, and returns its result when the state that it has left is durable.
-    fn durably<R>(&self, work: impl FnOnce(&mut Core<T>) -> R) -> Result<R, Error> {
-        let mut core = lock(&self.shared.core);
-        core.check_running()?;
-        let result = work(&mut core);
-
-        let seen = core.gossip.head();
-        while core.durable < seen {
-            core.check_running()?;
-            if core.storage.is_some() {
-                self.write(core)?;
-                break;
-            }
-            core = self
-                .shared
-                .write_ended
-                .wait(core)
-                .unwrap_or_else(PoisonError::into_inner);
-        }
-        Ok(result)
-    }
-
-    /// Stores all unwritten deltas. Other threads use the state meanwhile.
-    fn write(&self, mut core: MutexGuard<'_, Core<T>>) -> Result<(), Error> {
-        let needs_compaction = core.storage.as_ref().is_some_and(Storage::needs_compaction);
-        let snapshot = needs_compaction.then(|| wire::encode(core.gossip.state()));
-        let mut storage = core.storage.take().expect("no other thread writes");
-        let deltas = core.gossip.take_unwritten();
-        let head = core.gossip.head();
-        drop(core);
-
-        let result = match snapshot {
-            Some(snapshot) => storage.compact(snapshot),
-            None => storage.append(&deltas),
-        };
-
-        let mut core = lock(&self.shared.core);
-        match &result {
-            Ok(()) => {
-                core.durable = head;
-                core.storage = Some(storage);
-            }
-            Err(error) => {
-                // This unlocks the directory, so that it can be opened again while old handles exist.
-                drop(storage);
-                core.failure = Some(error.to_string());
-            }
-        }
-        drop(core);
-
-        self.shared.write_ended.notify_all();
-        result
+        self.id
     }
 }
 
 impl<T> fmt::Debug for Replica<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Replica")
-            .field("id", &self.shared.id)
+            .field("id", &self.id)
             .finish_non_exhaustive()
     }
-}
-
-impl<T> Core<T> {
-    fn check_running(&self) -> Result<(), Error> {
-        match &self.failure {
-            Some(reason) => Err(Error::Stopped(reason.clone())),
-            None => Ok(()),
-        }
-    }
-}
-
-impl<T> Drop for Core<T> {
-    fn drop(&mut self) {
-        if let Some(storage) = self.storage.take() {
-            // All changes are durable, so a failure only leaves zeros at the end of the log.
-            let _ = storage.close();
-        }
-    }
-}
-
-/// Ignores poisoning: a closure that panics has had the draft, or has only read the state.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -369,8 +236,16 @@ mod tests {
     fn calls_during_one_write(does_write_fail: bool) -> (usize, usize) {
         let disk = MemoryDisk::default();
         let id = ReplicaId::new(NodeName::new("paris"), 1);
-        let replica =
-            Replica::<GCounter>::on_disk(Box::new(disk.clone()), id, Limits::default()).unwrap();
+        let replica = Replica::<GCounter>::on_disk(
+            Box::new(disk.clone()),
+            id,
+            Dataset::default(),
+            Limits::default(),
+        )
+        .unwrap();
+
+        // The first update reserves room for the others.
+        replica.update(|count, me| count.increment(me, 1)).unwrap();
         let (sender, has_run) = mpsc::channel();
         let update = |count: &mut GCounter, me| {
             sender.send(()).unwrap();
@@ -401,8 +276,8 @@ mod tests {
 
     #[test]
     fn updates_during_a_write_share_the_next_one() {
-        // Each of the two commits writes the claim and the log.
-        assert_eq!(calls_during_one_write(false), (17, 4));
+        // Each of the two commits writes the claim and the log, and then settles the claim.
+        assert_eq!(calls_during_one_write(false), (17, 6));
     }
 
     #[test]

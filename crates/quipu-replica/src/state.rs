@@ -1,6 +1,7 @@
 //! The types that a replica can hold.
 
 use quipu_crdt::Versioned;
+use quipu_crdt::wire::lossless::{self, Refusal};
 use quipu_crdt::wire::{self, Encoded};
 
 use crate::error::Error;
@@ -21,7 +22,39 @@ impl<T: State> Delta<T> {
     /// Encodes a delta, and reads it back. One unreadable value in the log would prevent the next start.
     pub(crate) fn new(delta: &T) -> Result<Self, Error> {
         let bytes = wire::try_encode(delta).map_err(Error::Unwritable)?;
-        let value = wire::decode(&bytes).map_err(Error::Unreadable)?;
-        Ok(Self { value, bytes })
+        match lossless::decode(&bytes) {
+            Ok(value) => Ok(Self { value, bytes }),
+            Err(Refusal::Undecodable(error)) => Err(Error::Unreadable(error)),
+            // The type writes a field that it does not read. The next start would take it for that of a later release.
+            Err(Refusal::UnknownField(_)) => {
+                let value = wire::decode(&bytes).map_err(Error::Unreadable)?;
+                let bytes = wire::try_encode(&value).map_err(Error::Unwritable)?;
+                Ok(Self { value, bytes })
+            }
+        }
+    }
+
+    pub(crate) fn received(bytes: &[u8]) -> Result<Self, Error> {
+        Ok(Self {
+            value: decode_whole(bytes)?,
+            bytes: bytes.to_vec(),
+        })
+    }
+}
+
+/// Decodes a state that another program may have written. It fails instead of dropping a field of a value.
+pub(crate) fn decode_whole<T: State>(bytes: &[u8]) -> Result<T, Error> {
+    lossless::decode(bytes).map_err(|refusal| match refusal {
+        Refusal::Undecodable(error) => Error::WrongType(error),
+        Refusal::UnknownField(name) => Error::UnknownField(name),
+    })
+}
+
+/// Encodes the delta of a message. One without changes takes no bytes.
+pub(crate) fn encode_changes<T: State>(delta: &T) -> Vec<u8> {
+    if delta.is_bottom() {
+        Vec::new()
+    } else {
+        wire::encode(delta)
     }
 }

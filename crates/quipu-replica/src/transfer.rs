@@ -1,7 +1,7 @@
 //! Messages of any size, in packets that fit the body limit of an ordinary web server.
 //!
 //! The caller sends the parts of its message, and fetches those of the response. Most messages have one part, and take
-//! one request. A message is identified by its digest, so every request can be repeated, and a transfer can continue
+//! one request. The others hold a large value or version, or the whole state for release 0.1.7. A message is identified by its digest, so every request can be repeated, and a transfer can continue
 //! after a lost one.
 //!
 //! A packet is the format number, a [`Packet`] as postcard writes it, and a checksum of both. The checksum of a reply is
@@ -13,16 +13,11 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::cache::Cache;
+use crate::delta_log::Session;
 use crate::error::Error;
-use crate::limits::{MAX_MESSAGE_BYTES, MAX_PACKET_BYTES};
+use crate::limits::{MAX_MESSAGE_BYTES, MAX_PACKET_BYTES, MAX_TRANSFERS};
 
 const FORMAT: u8 = 1;
-
-/// The number of messages in several parts that each side keeps.
-pub(crate) const MAX_TRANSFERS: usize = 32;
-
-/// The answering side frees a buffer after this many requests that have used none. It has no clock.
-const IDLE_REQUESTS: usize = 1000;
 
 #[derive(Serialize, Deserialize)]
 enum Packet<'a> {
@@ -215,12 +210,15 @@ impl Call {
         packet.encode(&[])
     }
 
-    /// The size of the call's buffer, if some parts have arrived. Otherwise a new call is as good as this one.
-    pub(crate) fn resumable_bytes(&self) -> Option<usize> {
-        match &self.phase {
-            Phase::Sending { offset: 0, .. } => None,
-            Phase::Sending { message, .. } | Phase::Fetching(message) => Some(message.bytes.len()),
-        }
+    /// True if some parts have arrived, so that a new call would have to repeat them.
+    pub(crate) fn has_begun(&self) -> bool {
+        !matches!(self.phase, Phase::Sending { offset: 0, .. })
+    }
+
+    /// The size of the call's buffer.
+    pub(crate) fn bytes(&self) -> usize {
+        let (Phase::Sending { message, .. } | Phase::Fetching(message)) = &self.phase;
+        message.bytes.len()
     }
 }
 
@@ -228,7 +226,8 @@ impl Call {
 pub(crate) struct Responder {
     /// Messages in several parts. They stay after their last part, whose request may be repeated.
     buffers: Cache<MessageId, Buffer>,
-    idle_requests: usize,
+    /// The last long response to each caller. The next one replaces it, so that timeouts do not pile them up.
+    responses: Cache<Session, MessageId>,
     part_bytes: usize,
 }
 
@@ -244,7 +243,7 @@ impl Responder {
     pub(crate) fn new(part_bytes: usize) -> Self {
         Self {
             buffers: Cache::new(MAX_TRANSFERS, MAX_MESSAGE_BYTES),
-            idle_requests: 0,
+            responses: Cache::new(MAX_TRANSFERS, 0),
             part_bytes,
         }
     }
@@ -258,18 +257,23 @@ impl Responder {
             Packet::Forgotten => return Err(Error::Malformed),
         };
 
-        self.idle_requests += 1;
-        if self.idle_requests == IDLE_REQUESTS {
-            self.idle_requests = 0;
-            self.buffers.remove_oldest();
-        }
+        self.buffers.age();
         Ok(accepted)
     }
 
     /// Returns the reply with the first part of a response, and keeps the other parts.
-    pub(crate) fn reply(&mut self, request: &[u8], response: Vec<u8>) -> Result<Vec<u8>, Error> {
+    pub(crate) fn reply(
+        &mut self,
+        request: &[u8],
+        caller: Session,
+        response: Vec<u8>,
+    ) -> Result<Vec<u8>, Error> {
         let response = Buffer::whole(response)?;
         if response.id.length > self.part_bytes {
+            if let Some(earlier) = self.responses.remove(caller) {
+                self.buffers.remove(earlier);
+            }
+            self.responses.insert(caller, response.id, 0);
             self.keep(&response);
         }
         Ok(response.part(0, self.part_bytes).encode(request))
@@ -310,7 +314,6 @@ impl Responder {
     }
 
     fn keep(&mut self, buffer: &Buffer) {
-        self.idle_requests = 0;
         self.buffers
             .insert(buffer.id, buffer.clone(), buffer.bytes.len());
     }
@@ -319,16 +322,30 @@ impl Responder {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cache::MAX_AGE;
+
+    #[test]
+    fn a_caller_has_one_long_response() {
+        let mut responder = Responder::new(10);
+        let responses = [(1, 1), (2, 2), (1, 3)].map(|(caller, byte)| {
+            responder
+                .reply(&[], Session(caller), vec![byte; 100])
+                .unwrap();
+            Buffer::whole(vec![byte; 100]).unwrap().id
+        });
+        let are_kept = responses.map(|id| responder.buffers.get(id).is_some());
+        assert_eq!(are_kept, [false, true, true]);
+    }
 
     #[test]
     fn an_abandoned_response_is_freed() {
         let response = vec![7; 100];
         let id = Buffer::whole(response.clone()).unwrap().id;
         let mut responder = Responder::new(10);
-        responder.reply(&[], response).unwrap();
+        responder.reply(&[], Session(1), response).unwrap();
 
         let other_request = Call::new(vec![1], 10).unwrap().request();
-        for _ in 0..IDLE_REQUESTS {
+        for _ in 0..MAX_AGE {
             assert!(responder.buffers.get(id).is_some());
             responder.accept(&other_request).unwrap();
         }

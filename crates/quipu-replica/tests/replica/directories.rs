@@ -1,6 +1,7 @@
 //! Directories that are reopened, shared, copied, restored, wiped and damaged.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use quipu_crdt::{GCounter, MvRegisterState};
@@ -166,4 +167,33 @@ fn the_log_does_not_grow_with_age() {
         let bytes = fs::metadata(root.path().join("paris/log")).unwrap().len();
         assert!(bytes < 200_000, "{bytes} bytes");
     }
+}
+
+#[test]
+fn a_start_copies_no_log_and_leaves_no_other_file() {
+    let root = tempdir().unwrap();
+    like(&open(&root, "paris"), 1);
+    let inode = || fs::metadata(root.path().join("paris/log")).unwrap().ino();
+    let before = inode();
+    fs::write(root.path().join("paris/log.new"), "a killed compaction").unwrap();
+
+    assert_eq!(likes(&open(&root, "paris")), 1);
+    assert_eq!(inode(), before);
+    assert_eq!(fs::read_dir(root.path().join("paris")).unwrap().count(), 1);
+}
+
+#[test]
+fn a_clone_made_of_hard_links_gets_its_own_log() {
+    let root = tempdir().unwrap();
+    like(&open(&root, "paris"), 1);
+    fs::create_dir(root.path().join("tokyo")).unwrap();
+    fs::hard_link(root.path().join("paris/log"), root.path().join("tokyo/log")).unwrap();
+
+    for (name, amount) in [("paris", 10), ("tokyo", 100)] {
+        like(&open(&root, name), amount);
+    }
+    assert_eq!(
+        ["paris", "tokyo"].map(|name| likes(&open(&root, name))),
+        [11, 101]
+    );
 }

@@ -2,11 +2,15 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod catch_ups;
+mod datasets;
 mod directories;
 mod exchanges;
 mod released;
 mod service;
 mod updates;
+mod values;
+mod watchers;
 
 use quipu_crdt::PnCounterMap;
 use quipu_replica::{Replica, State};

@@ -1,13 +1,15 @@
 //! Updates of every type, from many threads, and with faulty closures.
 
+use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::fmt::Debug;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::thread;
 
-use quipu_crdt::text::Offset;
+use quipu_crdt::text::{Offset, OffsetUnit, TextError};
 use quipu_crdt::{
-    BoundedCounter, CartState, DocumentState, GSet, MvRegisterState, OrSetState, Overflow,
-    ReplicaId, Text, Versioned, lattice, path,
+    BoundedCounter, CartState, DocumentState, GSet, Lattice, MvRegisterState, OrSetState, Overflow,
+    ReplicaId, Text, Versioned, lattice, path, wire,
 };
 use quipu_replica::{CallError, Error, State};
 use serde::{Deserialize, Serialize};
@@ -228,4 +230,130 @@ fn a_read_shows_values_as_they_are_stored() {
         paris.update(add).unwrap();
     }
     assert_eq!(paris.read(GSet::len).unwrap(), 1);
+}
+
+lattice! {
+    #[derive(Debug)]
+    struct Page { body: Text, tags: GSet<u32>, drafts: BTreeMap<u8, Text>, .. }
+}
+
+lattice! {
+    #[derive(Debug)]
+    struct Bare { likes: Likes, .. }
+}
+
+fn edit_randomly(
+    text: &mut Text,
+    me: ReplicaId,
+    rng: &mut fastrand::Rng,
+) -> Result<Text, TextError> {
+    let length = text.len(OffsetUnit::Chars);
+    let start = rng.usize(..=length);
+    if rng.bool() {
+        text.insert(me, Offset::Chars(start), "caf\u{e9} ")
+    } else {
+        text.delete(
+            me,
+            Offset::Chars(start)..Offset::Chars(length.min(start + 3)),
+        )
+    }
+}
+
+#[test]
+fn journals_miss_no_change_of_texts_sets_and_maps() {
+    let root = tempdir().unwrap();
+    let replicas = ["paris", "tokyo"].map(|name| open::<Page>(&root, name));
+    let mut rng = fastrand::Rng::with_seed(1);
+
+    for step in 0..120 {
+        let at = rng.usize(..2);
+        let other = replicas[1 - at].read(Page::clone).unwrap();
+        let change = |page: &mut Page, me| {
+            for _ in 0..3 {
+                match rng.u8(..12) {
+                    0 => page.join(&other),
+                    1 => page.tags.extend((0..40).map(|_| rng.u32(..1000))),
+                    2..4 => drop(page.tags.add(rng.u32(..1000))),
+                    4..7 => drop(edit_randomly(
+                        page.drafts.entry(rng.u8(..3)).or_default(),
+                        me,
+                        &mut rng,
+                    )?),
+                    _ => drop(edit_randomly(&mut page.body, me, &mut rng)?),
+                }
+            }
+            Ok::<_, TextError>(page.clone())
+        };
+
+        let changed = replicas[at].update(change).unwrap();
+        assert_eq!(replicas[at].read(Page::clone).unwrap(), changed, "{step}");
+        if step % 10 == 0 {
+            sync(&replicas[0], &replicas[1]);
+        }
+    }
+
+    let swap = |page: &mut Page, _| {
+        std::mem::swap(&mut page.body, page.drafts.entry(0).or_default());
+        Ok::<_, Infallible>(())
+    };
+    assert!(matches!(
+        replicas[0].update(swap),
+        Err(CallError::Replica(Error::Overwritten))
+    ));
+}
+
+/// A comparison would notice that the earlier state lacks one old change. A journal reads only the new ones.
+#[test]
+fn an_update_does_not_compare_large_fields() {
+    fn check<T: State + Debug>(earlier: &T, current: &T) {
+        let mut draft = current.clone();
+        assert!(!draft.take_changes(earlier).unwrap().is_bottom());
+        assert_eq!(draft.take_changes(earlier), Some(T::default()));
+    }
+
+    let me = open::<Likes>(&tempdir().unwrap(), "paris").id();
+    let mut earlier = Page::default();
+    earlier.body.insert(me, Offset::Chars(0), "milk").unwrap();
+    earlier.drafts.insert(0, earlier.body.clone());
+
+    let mut current = earlier.clone();
+    for text in current.drafts.values_mut().chain([&mut current.body]) {
+        text.delete(me, Offset::Chars(1)..Offset::Chars(2)).unwrap();
+    }
+    check(&earlier, &current);
+
+    let unknown = |page: &Page| wire::decode::<Bare>(&wire::encode(page)).unwrap();
+    check(&unknown(&earlier), &unknown(&current));
+
+    // A set checks its size, so the two differ in one element.
+    let earlier: GSet<u32> = (0..100).collect();
+    let mut draft: GSet<u32> = (0..100).map(|n| if n == 50 { 1000 } else { n }).collect();
+    draft.take_changes(&draft.clone());
+    let added = draft.add(2000);
+    assert_eq!(draft.take_changes(&earlier), Some(added));
+}
+
+#[test]
+fn dropped_text_leaves_the_log_and_reaches_no_new_peer() {
+    let root = tempdir().unwrap();
+    let paris = open::<Page>(&root, "paris");
+    paris
+        .update(|page, me| page.body.insert(me, Offset::Chars(0), "a secret"))
+        .unwrap();
+    let drop_secret = |page: &mut Page, me| {
+        page.body.delete(me, Offset::Chars(2)..Offset::Chars(8))?;
+        page.body = page.body.without_deleted_text();
+        Ok::<_, TextError>(())
+    };
+    let has_secret = |name: &str| {
+        let log = std::fs::read(root.path().join(name).join("log")).unwrap();
+        log.windows(6).any(|bytes| bytes == b"secret")
+    };
+    assert!(has_secret("paris"));
+
+    paris.update(drop_secret).unwrap();
+    let tokyo = open::<Page>(&root, "tokyo");
+    sync(&paris, &tokyo);
+    assert_eq!(tokyo.read(|page| page.body.to_string()).unwrap(), "a ");
+    assert!(!has_secret("paris") && !has_secret("tokyo"));
 }

@@ -1,0 +1,247 @@
+//! The ID file, which holds a replica's [`Claim`].
+//!
+//! ```text
+//! file            "quipu-replica id 1\n", the incarnation, the digest, the path of its first directory, a pending write
+//! pending write   0x00, a checksum, the digest before the write, the length of the record, the record
+//! ```
+//!
+//! Numbers have 8 bytes, lowest first. The checksum also covers the incarnation and the digest, so a pending write counts
+//! only once they are written. Release 0.1.7 writes none, and ignores it.
+
+use std::ffi::OsStr;
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
+use std::sync::Once;
+
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed, xxh3_128};
+
+use crate::error::Error;
+use crate::files::{Locked, at, write_durably};
+use crate::log::SECTOR_BYTES;
+use crate::storage::{Claim, PendingWrite};
+
+const MAGIC: &[u8] = b"quipu-replica id 1\n";
+const PATH_OFFSET: usize = MAGIC.len() + 16;
+
+/// The size of a pending write up to the end of its checksum.
+const SEAL_BYTES: usize = 9;
+
+/// A file that has grown beyond this size gives its space back after the write.
+const MAX_KEPT_BYTES: usize = 4096;
+
+pub(crate) struct IdFile {
+    locked: Locked,
+    /// The offset of the pending write.
+    path_end: usize,
+    /// The size that the file may have.
+    bytes: usize,
+}
+
+impl IdFile {
+    /// Opens and locks the file, which is created if it is missing.
+    pub(crate) fn open(path: &Path, directory: &Path) -> Result<Self, Error> {
+        let refuse = |reason| Err(at(path)(io::Error::new(ErrorKind::InvalidInput, reason)));
+        let mut options = File::options();
+        let mut locked = Locked::new(options.read(true).write(true).create(true).open(path), path)?;
+
+        let real_path = path.canonicalize().map_err(at(path))?;
+        if real_path.starts_with(directory) {
+            return refuse(
+                "the ID file would be copied with the replica's directory; put it elsewhere",
+            );
+        }
+
+        let mut content = fs::read(path).map_err(at(path))?;
+        if content.is_empty() {
+            content = [MAGIC, &[0; 16], directory.as_os_str().as_bytes()].concat();
+            if let Err(error) = locked.file.write_all(&content) {
+                let _ = fs::remove_file(path);
+                return Err(at(path)(error));
+            }
+
+            // A file that a power failure erases costs only a new ID.
+            if let Some(parent) = real_path.parent() {
+                let _ = File::open(parent).and_then(|parent| parent.sync_all());
+            }
+        } else if !content.starts_with(MAGIC) {
+            return refuse("it is not an ID file; choose another path");
+        }
+
+        Ok(Self {
+            locked,
+            path_end: PATH_OFFSET + directory_in(&content).map_or(0, <[u8]>::len),
+            bytes: content.len(),
+        })
+    }
+
+    /// Opens a file in Linux's shared memory, which no backup or disk snapshot includes. Other systems have none.
+    pub(crate) fn open_default(directory: &Path) -> Option<Self> {
+        static CLEAN_UP: Once = Once::new();
+
+        // Every user can create names in /dev/shm, so an existing directory may belong to somebody else.
+        let user = fs::metadata("/proc/self").ok()?.uid();
+        let id_files = PathBuf::from(format!("/dev/shm/quipu-replica-{user}"));
+        let _ = DirBuilder::new().mode(0o700).create(&id_files);
+        let found = fs::symlink_metadata(&id_files).ok()?;
+        if !found.is_dir() || found.uid() != user || found.mode() & 0o077 != 0 {
+            return None;
+        }
+        CLEAN_UP.call_once(|| remove_orphans(&id_files));
+
+        // The boot ID tells cloned machines apart even where /dev/shm is on a disk, as in a chroot.
+        let boot = fs::read("/proc/sys/kernel/random/boot_id").ok()?;
+        let name = xxh3_128(&[&boot, directory.as_os_str().as_bytes()].concat());
+        Self::open(&id_files.join(format!("{name:032x}")), directory).ok()
+    }
+
+    pub(crate) fn read(&self) -> Option<Claim> {
+        let mut content = vec![0; self.locked.file.metadata().ok()?.len().try_into().ok()?];
+        self.locked.file.read_exact_at(&mut content, 0).ok()?;
+
+        let numbers = content.get(MAGIC.len()..PATH_OFFSET)?;
+        let mut rest = numbers;
+        Some(Claim {
+            incarnation: take_number(&mut rest)?,
+            digest: take_number(&mut rest)?,
+            pending: content
+                .get(self.path_end..)
+                .and_then(|bytes| decode_pending(bytes, numbers)),
+        })
+    }
+
+    pub(crate) fn write(&mut self, claim: &Claim) -> Result<(), Error> {
+        let numbers = [claim.incarnation, claim.digest].map(u64::to_le_bytes);
+        let numbers = numbers.as_flattened();
+
+        // Without the pending write, a crash before the log's write costs a new ID, which is safe.
+        if let Some(pending) = &claim.pending {
+            let _ = self.write_pending(&encode_pending(pending, numbers));
+        }
+        write_durably(&self.locked.file, MAGIC.len(), numbers).map_err(at(&self.locked.path))
+    }
+
+    /// Erases the pending write, so that a restore of the log before it counts as a restore.
+    pub(crate) fn settle(&mut self) {
+        let file = &self.locked.file;
+        if self.bytes > MAX_KEPT_BYTES && file.set_len(self.path_end as u64).is_ok() {
+            self.bytes = self.path_end;
+        } else if self.bytes > self.path_end {
+            let _ = file.write_all_at(&[0; SEAL_BYTES], self.path_end as u64);
+        }
+    }
+
+    fn write_pending(&mut self, bytes: &[u8]) -> io::Result<()> {
+        let end = self.path_end + bytes.len();
+        self.bytes = self.bytes.max(end);
+        self.locked.file.write_all_at(bytes, self.path_end as u64)?;
+
+        // Only the first sector reaches the disk together with the claim's numbers.
+        if end > SECTOR_BYTES {
+            self.locked.file.sync_data()?;
+        }
+        Ok(())
+    }
+}
+
+fn encode_pending(pending: &PendingWrite, claim: &[u8]) -> Vec<u8> {
+    let numbers = [pending.digest, pending.record.len() as u64].map(u64::to_le_bytes);
+    let mut bytes = [&[0; SEAL_BYTES], numbers.as_flattened(), &pending.record].concat();
+    let checksum = xxh3_64_with_seed(&bytes[SEAL_BYTES..], xxh3_64(claim));
+    bytes[1..SEAL_BYTES].copy_from_slice(&checksum.to_le_bytes());
+    bytes
+}
+
+fn decode_pending(bytes: &[u8], claim: &[u8]) -> Option<PendingWrite> {
+    let mut rest = bytes.get(SEAL_BYTES..)?;
+    let digest = take_number(&mut rest)?;
+    let length = usize::try_from(take_number(&mut rest)?).ok()?;
+    let pending = PendingWrite {
+        digest,
+        record: rest.get(..length)?.to_vec(),
+    };
+    bytes
+        .starts_with(&encode_pending(&pending, claim))
+        .then_some(pending)
+}
+
+fn take_number(bytes: &mut &[u8]) -> Option<u64> {
+    let (number, rest) = bytes.split_first_chunk()?;
+    *bytes = rest;
+    Some(u64::from_le_bytes(*number))
+}
+
+/// The path in the content of an ID file.
+fn directory_in(content: &[u8]) -> Option<&[u8]> {
+    let rest = content
+        .get(PATH_OFFSET..)
+        .filter(|_| content.starts_with(MAGIC))?;
+    rest.split(|&byte| byte == 0).next()
+}
+
+/// Removes the ID files whose directories are gone. A failure only leaves a small file behind.
+fn remove_orphans(id_files: &Path) {
+    for entry in fs::read_dir(id_files).into_iter().flatten().flatten() {
+        if let Ok(content) = fs::read(entry.path())
+            && let Some(directory) = directory_in(&content)
+            && let Ok(false) = fs::exists(OsStr::from_bytes(directory))
+        {
+            let _ = fs::remove_file(entry.path());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn claim(digest: u64, record_bytes: usize) -> Claim {
+        Claim {
+            incarnation: 7,
+            digest,
+            pending: Some(PendingWrite {
+                digest: digest - 1,
+                record: vec![1; record_bytes],
+            }),
+        }
+    }
+
+    #[test]
+    fn a_pending_write_counts_from_its_claim_until_it_is_settled() {
+        let ids = tempfile::tempdir().unwrap();
+        let open = || IdFile::open(&ids.path().join("id"), Path::new("/data")).unwrap();
+
+        for (digest, record_bytes) in (1..).zip([10, 0, 9000, 20]) {
+            let mut claim = claim(digest, record_bytes);
+            open().write(&claim).unwrap();
+            assert_eq!(open().read().as_ref(), Some(&claim));
+
+            let pending = claim.pending.take().unwrap();
+            open().settle();
+            assert_eq!(open().read().as_ref(), Some(&claim));
+            assert!(open().bytes <= MAX_KEPT_BYTES);
+
+            // A kill before the numbers of the next claim.
+            open()
+                .write_pending(&encode_pending(&pending, &[9; 16]))
+                .unwrap();
+            assert_eq!(open().read(), Some(claim));
+        }
+    }
+
+    #[test]
+    fn only_the_id_files_of_deleted_directories_are_removed() {
+        let [data, ids] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        for name in ["kept", "deleted"] {
+            let mut file = IdFile::open(&ids.path().join(name), &data.path().join(name)).unwrap();
+            file.write(&claim(1, 10)).unwrap();
+        }
+        fs::create_dir(data.path().join("kept")).unwrap();
+
+        remove_orphans(ids.path());
+        assert!(ids.path().join("kept").exists());
+        assert!(!ids.path().join("deleted").exists());
+    }
+}
