@@ -1,5 +1,9 @@
-//! Measures durable updates beside SQLite, and the cost of exchanges. The files go into the current directory, because
-//! the temporary one may be in memory.
+//! Measures durable updates beside SQLite, and the cost of exchanges and of large states. The files go into the current
+//! directory, because the temporary one may be in memory.
+//!
+//! An argument selects one table: `updates`, `exchanges` or `large`.
+
+mod large;
 
 use std::path::Path;
 use std::sync::Mutex;
@@ -22,16 +26,34 @@ const INCREMENT: &str =
 type Likes = Replica<PnCounterMap<String>>;
 
 fn main() -> Result<()> {
-    println!(
-        "| durable updates a second | quipu-replica | SQLite {} | ratio |",
-        rusqlite::version()
-    );
-    println!("|---|---|---|---|");
-    SIZES.into_iter().try_for_each(compare_updates)?;
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    if let [role, directory] = &arguments[..] {
+        return large::run_child(role, Path::new(directory));
+    }
+    let is_chosen = |table| arguments.first().is_none_or(|chosen| chosen == table);
 
-    println!("\n| exchange | time | bytes, both ways |");
-    println!("|---|---|---|");
-    SIZES.into_iter().try_for_each(measure_exchanges)
+    if is_chosen("updates") {
+        println!(
+            "| durable updates a second | quipu-replica | SQLite {} | ratio |",
+            rusqlite::version()
+        );
+        println!("|---|---|---|---|");
+        SIZES.into_iter().try_for_each(compare_updates)?;
+    }
+
+    if is_chosen("exchanges") {
+        println!("\n| exchange | time | bytes, both ways |");
+        println!("|---|---|---|");
+        SIZES.into_iter().try_for_each(measure_exchanges)?;
+    }
+
+    if is_chosen("large") {
+        println!("\n| large states | result |");
+        println!("|---|---|");
+        large::measure_new_peer()?;
+        large::measure_updates()?;
+    }
+    Ok(())
 }
 
 fn compare_updates(keys: u32) -> Result<()> {
