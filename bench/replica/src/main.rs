@@ -1,7 +1,7 @@
-//! Measures durable updates beside SQLite, and the cost of exchanges and of large states. The files go into the current
+//! Measures durable updates beside `SQLite`, and the cost of exchanges and of large states. The files go into the current
 //! directory, because the temporary one may be in memory.
 //!
-//! An argument selects one table: `updates`, `exchanges` or `large`.
+//! The argument `updates` or `exchanges` selects one of the first two tables. `large` prints the third one.
 
 mod large;
 
@@ -47,7 +47,7 @@ fn main() -> Result<()> {
         SIZES.into_iter().try_for_each(measure_exchanges)?;
     }
 
-    if is_chosen("large") {
+    if arguments == ["large"] {
         println!("\n| large states | result |");
         println!("|---|---|");
         large::measure_new_peer()?;
