@@ -300,6 +300,22 @@ impl<K: Clone + Ord> PnCounterMap<K> {
         Ok(delta)
     }
 
+    /// True if a peer has entries of a replica that has no total left here, as after [`PnCounterMap::retire`].
+    fn may_have_retired_totals_of(&self, peer: &Version) -> bool {
+        let known = self.state.context.rows().map(|(replica, _)| replica);
+        let mut candidates: BTreeSet<_> = known.filter(|id| peer.has_live_values(*id)).collect();
+
+        for (dot, entry) in self.state.values().flat_map(DotFun::iter) {
+            if candidates.is_empty() {
+                break;
+            }
+            if matches!(entry, Entry::Total { .. }) {
+                candidates.remove(&dot.replica);
+            }
+        }
+        !candidates.is_empty()
+    }
+
     /// Adds the entries of a further key to a delta.
     fn insert_new(&mut self, key: K, entries: DotFun<Entry>) {
         let mut store = OrMap::default();
@@ -442,6 +458,13 @@ impl<K: Clone + Ord> Versioned for PnCounterMap<K> {
 
     fn outline(&self, version: &Version) -> Outline<Self> {
         let mut outline = Outline::<Self>::default();
+
+        // A moved count must arrive together with the removal of its old total, or the peer would count both.
+        if self.may_have_retired_totals_of(version) {
+            outline.removals = self.since(version);
+            return outline;
+        }
+
         self.state
             .outline(version)
             .put_into(&mut outline, |map| &mut map.state);

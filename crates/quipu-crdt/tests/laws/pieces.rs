@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use quipu_crdt::wire::{self, Encoded};
-use quipu_crdt::{Lattice, NodeName, ReplicaId, Versioned};
+use quipu_crdt::{Lattice, NodeName, PnCounterMap, ReplicaId, Versioned};
 
 use crate::kind::Kind;
 
@@ -77,5 +77,30 @@ pub(crate) fn check_journal<T: Lattice + Debug>(state: &T, other: &T) -> Result<
         changes => Err(format!(
             "joining {other:?} changes {state:?} by {changes:?}"
         )),
+    }
+}
+
+#[test]
+fn no_piece_doubles_a_retired_count() {
+    let [old, new] = [1, 2].map(|incarnation| ReplicaId::new(NodeName::new("n0"), incarnation));
+    let mut state = PnCounterMap::new();
+    for key in 0..10_u8 {
+        state.add(old, key, 7).unwrap();
+    }
+    let mut peer = state.clone();
+    state.retire(new, &[old]).unwrap();
+
+    let mut outline = state.outline(&peer.version());
+    while !outline.additions.is_bottom() {
+        peer.join(&state.take_piece(&mut outline.additions, &mut 1));
+        assert!(peer.iter().all(|(_, count)| count == 7), "{peer:?}");
+    }
+    peer.join(&outline.removals);
+    assert_eq!(peer, state);
+
+    // A peer without the old totals still gets pieces.
+    state.add(new, 0, 1).unwrap();
+    for other in [peer, PnCounterMap::new()] {
+        assert!(!state.outline(&other.version()).additions.is_bottom());
     }
 }
