@@ -10,7 +10,7 @@ const INPUTS = ["bindgen", "build.mjs", "engine", "inputs.mjs", "package-lock.js
   "../crates/quipu-lessons/runtimes/js", "../crates/quipu-lessons/runtimes/python", "tsconfig.json"];
 
 /** The crates of the simulator. */
-const CRATES = ["crdt", "harness", "histories", "laws", "lessons", "maelstrom", "node", "sim", "web"].map((name) => `../crates/quipu-${name}`);
+const CRATES = ["crdt", "harness", "histories", "lessons", "maelstrom", "node", "sim", "web"].map((name) => `../crates/quipu-${name}`);
 
 /** The names of files that editors, compilers and operating systems leave behind. */
 const IGNORED = /^\.|~$|^(__pycache__|node_modules|target)$/;
