@@ -138,11 +138,9 @@ fn an_invalid_action_fails_with_its_reason() {
 }
 
 #[test]
-fn a_lesson_is_html_with_its_pictures() {
+fn a_lesson_is_html_with_its_rates() {
     let lesson = lesson::measure("fixed-point", Some(20)).unwrap();
-    assert!(
-        lesson.confirmed && lesson.html.contains("<svg") && !lesson.html.contains("src='pictures")
-    );
+    assert!(lesson.confirmed && lesson.html.contains("(0 of 20 tests failed)"));
     assert!(lesson::measure("astrology", None).is_err());
 }
 
