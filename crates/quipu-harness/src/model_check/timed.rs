@@ -35,7 +35,7 @@ const MAX_BACKGROUND: usize = 30;
 /// The longest delay of a message that must not be reordered at will.
 const SHORT_WAIT: Duration = Duration::from_millis(20);
 
-/// The longest wait for a timer that has an effect, and the most timers that fire in it.
+/// The longest wait for a timer that has an effect, and the most timers that fire in it once all nodes have started.
 pub(super) const LONG_WAIT: Duration = Duration::from_secs(12);
 const MAX_TIMERS: usize = 64;
 
@@ -263,10 +263,10 @@ pub(super) fn wait(
     let before = observe(cluster);
     let until = cluster.now + longest;
 
-    for _ in 0..MAX_TIMERS {
-        if cluster.wake(nodes, until)?.is_none() {
-            break;
-        }
+    let mut timers = 0;
+    while timers < MAX_TIMERS && cluster.wake(nodes, until)?.is_some() {
+        // A runtime such as the JVM sleeps hundreds of times as it starts. Giving up then would skip every operation.
+        timers += usize::from(cluster.is_ready());
         if observe(cluster) != before {
             cluster.fire_due_timers(nodes)?;
             return Ok(true);

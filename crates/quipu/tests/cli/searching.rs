@@ -262,3 +262,24 @@ fn a_search_that_is_not_offered_names_the_alternative() {
         assert!(outcome.stderr.contains(hint), "{outcome:?}");
     }
 }
+
+/// Without this, no operation would begin, and the search would report that it has found no failure.
+#[test]
+#[ignore = "needs node"]
+fn a_node_that_sleeps_often_before_it_answers_init_is_searched() {
+    let source = r#"
+        let sum = 0;
+        require("readline").createInterface({ input: process.stdin }).on("line", async (line) => {
+          const { src, dest, body } = JSON.parse(line);
+          for (let naps = 0; body.type === "init" && naps < 200; naps++) await new Promise((wake) => setTimeout(wake, 1));
+          sum += body.delta ?? 0;
+          const reply = { type: `${body.type}_ok`, in_reply_to: body.msg_id, value: body.type === "read" ? sum : undefined };
+          console.log(JSON.stringify({ src: dest, dest: src, body: reply }));
+        });"#;
+    let dir = TempDir::new();
+    std::fs::write(dir.path("local.js"), source).unwrap();
+
+    let outcome = dir.quipu("search --bin local.js");
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    assert!(outcome.stdout.contains("asks n0 to add 1"), "{outcome:?}");
+}
