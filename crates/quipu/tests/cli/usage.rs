@@ -181,7 +181,7 @@ fn programs_that_cannot_be_started_are_refused() {
     fs::create_dir(dir.path("directory")).unwrap();
     fs::write(dir.path("text"), "hello\n").unwrap();
     for (name, text) in [
-        ("headless", "hello\n"),
+        ("headless", "def main():\n    pass\n"),
         ("orphan", "#!/no/such/interpreter\n"),
     ] {
         fs::write(dir.path(name), text).unwrap();

@@ -87,6 +87,11 @@ fn the_simulated_process_gets_what_its_wrapper_gave_it() {
         assert_eq!(first_log_line(&dir, &outcome), expected, "{body}");
     }
 
+    // Maelstrom also starts a script that has no shebang.
+    fs::write(dir.path("wrapper"), r#"exec "$(dirname "$0")/node" bare"#).unwrap();
+    let outcome = simulate(&dir, "wrapper");
+    assert_eq!(first_log_line(&dir, &outcome), "bare none none");
+
     // A binary can be a wrapper too.
     let outcome = simulate(&dir, "env -- COLOUR=blue ./node");
     assert_eq!(first_log_line(&dir, &outcome), "none blue none");

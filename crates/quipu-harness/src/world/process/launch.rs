@@ -2,7 +2,8 @@
 //!
 //! The program is found as a shell finds it, except that a plain name is looked up in the current directory first, as
 //! in Maelstrom. Each node runs in its own directory, so arguments that name files here are converted to full paths
-//! ([`absolute_argument`]). A JavaScript or Python script needs neither an execute bit nor a shebang.
+//! ([`absolute_argument`]). A JavaScript or Python script needs neither an execute bit nor a shebang, and a
+//! shell script needs no shebang.
 
 use std::fmt;
 use std::fs;
@@ -16,6 +17,8 @@ use std::time::Duration;
 
 use super::language::{Language, command_args, is_text, shebang};
 use super::source;
+
+const SHELL: &str = "/bin/sh";
 
 /// A program that can be started, as far as this can be checked without starting it.
 #[derive(Clone, Debug)]
@@ -53,10 +56,17 @@ impl Launch {
             }
             other => other,
         };
+        let arguments = arguments.into_iter().map(absolute_argument);
         match found {
+            Ok(script) if is_shell_script_without_shebang(&script) => Ok(Self {
+                program: SHELL.into(),
+                arguments: std::iter::once(script.to_string_lossy().into_owned())
+                    .chain(arguments)
+                    .collect(),
+            }),
             Ok(found) => Ok(Self {
                 program: found,
-                arguments: arguments.into_iter().map(absolute_argument).collect(),
+                arguments: arguments.collect(),
             }),
             Err(kind) => Err(LaunchError {
                 program: program.to_path_buf(),
@@ -124,16 +134,7 @@ fn executable(program: &Path) -> Result<PathBuf, LaunchErrorKind> {
 /// The language and the full path of a script that cannot be executed itself, because it lacks the permission or a
 /// shebang.
 fn plain_script(program: &Path) -> Option<(Language, String)> {
-    if !program.is_file() {
-        return None;
-    }
-
-    let mut head = Vec::new();
-    fs::File::open(program)
-        .ok()?
-        .take(512)
-        .read_to_end(&mut head)
-        .ok()?;
+    let head = first_bytes(program)?;
     let language = match shebang(&String::from_utf8_lossy(&head)) {
         _ if !is_text(&head) => return None,
         Some(_) if executable(program).is_ok() => return None,
@@ -144,6 +145,30 @@ fn plain_script(program: &Path) -> Option<(Language, String)> {
         language,
         absolute(program).ok()?.to_string_lossy().into_owned(),
     ))
+}
+
+/// True for a text without a shebang that has the shell's syntax. Maelstrom passes such a file to the shell.
+fn is_shell_script_without_shebang(program: &Path) -> bool {
+    let is_plain_text = |head: Vec<u8>| is_text(&head) && !head.starts_with(b"#!");
+    if !first_bytes(program).is_some_and(is_plain_text) || source::advice(program).is_some() {
+        return false;
+    }
+
+    let mut syntax_check = Command::new(SHELL);
+    let result = syntax_check.arg("-n").arg(program).output();
+    result.is_ok_and(|output| output.status.success())
+}
+
+/// The beginning of a regular file.
+fn first_bytes(path: &Path) -> Option<Vec<u8>> {
+    if !path.is_file() {
+        return None;
+    }
+
+    let mut head = Vec::new();
+    let file = fs::File::open(path).ok()?;
+    file.take(512).read_to_end(&mut head).ok()?;
+    Some(head)
 }
 
 /// The first program of that name on the PATH. A name with a slash is a path and is not looked up.
