@@ -63,6 +63,7 @@ impl Failure {
     /// The step that goes wrong. `None` if no step can be singled out.
     pub(super) fn mark(&self, nodes: &mut Nodes<'_>) -> Result<Option<Mark>, Halt> {
         Ok(match &self.violation {
+            Violation::Crash(crash) if crash.is_malformed_reply => self.reply_at(crash.at),
             Violation::Crash(crash) => Some(self.step(crash.at)),
             Violation::Unanswered(call) => self.mark_stall(&self.cluster.calls[*call]),
             Violation::Unserved(call) => self.mark_unserved(*call),
@@ -474,6 +475,17 @@ impl Failure {
             message: first.map(|event| event.id).filter(|id| *id != 0),
             mistake: None,
         }
+    }
+
+    /// Marks the reply that a client got at this time, and not the message that caused it.
+    fn reply_at(&self, at: Time) -> Option<Mark> {
+        let mut events = self.recording.trace.iter();
+        let reply = events.rfind(|event| event.at == at && event.to.is_client())?;
+        Some(Mark {
+            at,
+            message: Some(reply.id),
+            mistake: None,
+        })
     }
 
     /// Marks the reply to a call.

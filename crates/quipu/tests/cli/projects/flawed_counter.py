@@ -28,7 +28,8 @@ async def node(event: Body, cx: Context) -> None:
     if event["type"] == "add" and await add(cx, event["delta"]):
         cx.reply(event, {"type": "add_ok"})
     elif event["type"] == "read":
-        cx.reply(event, {"type": "read_ok", "value": await read(cx)})
+        kind = "read" if FLAW == "replies with a wrong type" else "read_ok"
+        cx.reply(event, {"type": kind, "value": await read(cx)})
 
 
 async def add(cx: Context, delta: int) -> bool:

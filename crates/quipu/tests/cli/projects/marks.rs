@@ -120,6 +120,7 @@ const FLAWS: &[Claim] = &[
     ("ignores a refusal", "from 0 to 1, but seq-kv refuses"),
     ("raises in a task", "from 0 to 1, but seq-kv refuses"),
     ("forgets to answer", NO_MARK),
+    ("replies with a wrong type", "n1 answers c7: read 1"),
     ("pauses and gives up", "n0 tells c6 that the add is done"),
     ("swaps twice", "from 1 to 2, and seq-kv accepts"),
     (
