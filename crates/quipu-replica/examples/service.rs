@@ -67,16 +67,20 @@ fn sync_forever(shop: &Replica<Shop>, url: &str) {
     let send = |request: &[u8]| http.post(url).send(request)?.body_mut().read_to_vec();
 
     let mut changes = shop.watch();
-    let mut was_ok = true;
+    let mut last_error = None;
     loop {
-        let result = shop.sync_with(url, send);
-        if was_ok && let Err(error) = &result {
-            eprintln!("cannot synchronize with {url}, and will keep trying: {error}");
+        let error = shop.sync_with(url, send).err().map(|it| it.to_string());
+        match &error {
+            _ if error == last_error => {}
+            Some(error) => {
+                eprintln!("cannot synchronize with {url}, and will keep trying: {error}");
+            }
+            None => eprintln!("synchronized with {url} again"),
         }
-        was_ok = result.is_ok();
+        last_error = error;
 
         // Send each change at once. The timeout finds a peer that has restarted, or that does not call us.
-        if !was_ok || changes.wait(Duration::from_secs(1)).is_err() {
+        if last_error.is_some() || changes.wait(Duration::from_secs(1)).is_err() {
             thread::sleep(Duration::from_millis(200));
         }
     }
