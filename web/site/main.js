@@ -41,7 +41,7 @@ document.body.prepend(
   h("a", { class: "skip", href: "#main", onclick: (/** @type {Event} */ event) => { event.preventDefault(); main.focus(); } }, "Skip to content"),
   h("header", { class: "site" }, h("a", { class: "brand", href: "#/" }, sign, "Quipu"), h("nav", { "aria-label": "Pages" }, links)),
   main,
-  h("footer", {}, "Every figure on these pages comes from a run in your browser. In the terminal, ", h("code", {}, "quipu learn"), " covers the same topics with more runs."));
+  h("footer", {}, "Every figure on these pages comes from a run in your browser. In the terminal, ", h("code", {}, "quipu learn"), " covers the same topics."));
 
 /** Draws the progress as a quipu: a cord for each part, and a knot for each solved task. */
 function drawProgress() {

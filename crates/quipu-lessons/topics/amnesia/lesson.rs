@@ -4,13 +4,7 @@ use quipu_harness::history::{NemesisKind, Options, Workload};
 use quipu_node::nodes::{NodeKind, Safeguard, Settings};
 
 use crate::lab::{Lab, LessonError, built_in, built_in_with, describe, short_test};
-use crate::report::{Extension, Report};
-
-const EXTENSION: Extension = Extension {
-    task: "Add a number to the tags of your set that is drawn at each start. Compare the results with and without \
-           it when nodes are killed.",
-    test_args: "-w or-set --node-count 3 --rate 50 --time-limit 5 --quiet-time 5 --nemesis kill",
-};
+use crate::report::Report;
 
 pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = Options {
@@ -43,8 +37,5 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
          fails if their sets end up wrong.",
         describe(&options)
     );
-    Ok(Report::new(setup)
-        .fails(&old.rate)
-        .passes(&new.rate)
-        .extend(EXTENSION))
+    Ok(Report::new(setup).fails(&old.rate).passes(&new.rate))
 }

@@ -23,7 +23,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         describe(&options)
     );
     let cost = format!(
-        "The retries are the price: a request took {:.1} messages on average, instead of {:.1}.",
+        "The retries are the price. Averaged over adds and reads, a request took {:.1} messages instead of {:.1}.",
         swapped.messages(),
         written.messages()
     );

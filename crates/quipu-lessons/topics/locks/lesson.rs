@@ -30,7 +30,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let crdt = lab.test("CRDT", &replicated, &options)?;
 
     let costs = format!(
-        "The three correct counters differ in cost. On average, a request took {:.1} messages with the lock, {:.1} \
+        "The three correct counters differ in cost. Averaged over adds and reads, a request took {:.1} messages with the lock, {:.1} \
          with optimistic concurrency, and {:.1} with the CRDT, which sends them in the background. \
          `quipu compare advise` predicts the costs for your own load.",
         lock.messages(),
