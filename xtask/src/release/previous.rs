@@ -66,6 +66,8 @@ fn install(root: &Path, commit: &str) -> Result<()> {
 fn build(root: &Path, commit: &str, program: &Path) -> Result<()> {
     let sources = root.join("target").join(commit);
     extract(root, commit, &sources)?;
+    // Cargo would merge the release's aliases with today's, and fails if one has changed its form.
+    dirs::remove(&sources.join(".cargo"))?;
 
     // With the whole workspace and an example, cargo selects the same features as for the tests.
     let mut build = cargo(&sources);
