@@ -11,10 +11,10 @@ use crate::delta_log::Session;
 use crate::limits::MAX_TRANSFERS;
 
 /// The number of refusals that end a turn. With the pauses of the refused exchange, they take about two seconds.
-const PATIENCE: u32 = 16;
+const REFUSAL_LIMIT: u32 = 16;
 
-/// The patience doubles with each turn that it has ended, up to this number, so that a slow link keeps its turn.
-const MAX_PATIENCE: u32 = 32 * PATIENCE;
+/// The limit doubles with each turn that it has ended, up to this number, so that a slow link keeps its turn.
+const MAX_REFUSAL_LIMIT: u32 = 32 * REFUSAL_LIMIT;
 
 /// The exchanges with one peer that one of the two sides begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,7 +35,7 @@ pub(crate) struct Turn {
     owner: Option<Route>,
     is_taken: bool,
     refusals: Cache<Route, u32>,
-    patience: u32,
+    refusal_limit: u32,
 }
 
 impl Turn {
@@ -44,7 +44,7 @@ impl Turn {
             owner: None,
             is_taken: false,
             refusals: Cache::new(MAX_TRANSFERS, 0),
-            patience: PATIENCE,
+            refusal_limit: REFUSAL_LIMIT,
         }
     }
 
@@ -56,8 +56,8 @@ impl Turn {
 
         let refusals = self.refusals.remove(route).unwrap_or(0) + 1;
         self.refusals.insert(route, refusals, 0);
-        if refusals > self.patience {
-            self.patience = MAX_PATIENCE.min(2 * self.patience);
+        if refusals > self.refusal_limit {
+            self.refusal_limit = MAX_REFUSAL_LIMIT.min(2 * self.refusal_limit);
             self.is_taken = false;
         }
         self.is_taken

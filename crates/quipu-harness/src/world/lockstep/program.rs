@@ -66,7 +66,7 @@ impl Program {
     }
 
     /// Returns the same program with this limit for each step, including the first.
-    pub(super) fn with_patience(&self, limit: Duration) -> Self {
+    pub(super) fn with_step_timeout(&self, limit: Duration) -> Self {
         Self {
             step_timeout: limit,
             load_time: Duration::ZERO,

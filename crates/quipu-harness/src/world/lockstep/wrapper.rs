@@ -84,7 +84,7 @@ impl Program {
 /// If so, returns the real time that it gets to read `init`.
 fn suspect(program: &Program) -> Option<Duration> {
     let clock = Clock::start();
-    match trial::run(&program.with_patience(GLANCE), &|_| true) {
+    match trial::run(&program.with_step_timeout(GLANCE), &|_| true) {
         // It probably loops forever.
         Err(WrapperError::Escapes(_)) if clock.now() > Time::ZERO + GLANCE => Some(INIT_TIMEOUT),
         // A tool such as npm exits in a temporary directory, where it finds no project.
