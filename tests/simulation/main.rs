@@ -4,6 +4,7 @@
 //! ```sh
 //! cargo test -p quipu-simulation                                         # a few seeds
 //! cargo test-optimized -p quipu-simulation -- --ignored                  # all classes of faults
+//! cargo xtask seeds --minutes 15                                         # all searches, on new seeds
 //! # More seeds, from QUIPU_FIRST_SEED on:
 //! QUIPU_SEEDS=10000 cargo test-optimized -p quipu-simulation -- --ignored class::kills
 //! # One seed, with its events:

@@ -6,6 +6,7 @@ use quipu_site::{Role, Wal as _};
 
 use crate::cluster::{Cluster, Event};
 use crate::faults::Fault;
+use crate::search::is_dry_run;
 
 /// The time after which the operator of a cluster that does not converge follows the advice of its log.
 const OPERATOR_DELAY: u64 = 20_000;
@@ -16,6 +17,10 @@ impl Cluster {
         &mut self,
         scenario: impl FnOnce(&mut Self) -> Result<(), String>,
     ) -> Result<(), String> {
+        if is_dry_run() {
+            return Ok(());
+        }
+
         let phases = AssertUnwindSafe(|| {
             self.bootstrap()?;
             self.begin_sharding()?;

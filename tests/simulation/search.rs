@@ -86,10 +86,19 @@ pub(crate) fn seeds(count: u64) -> Range<u64> {
 }
 
 /// Returns the seeds that the environment names, or the first `count`, even in CI.
+///
+/// `cargo xtask seeds` recognizes a search by the line that this prints.
 pub(crate) fn all_seeds(count: u64) -> Range<u64> {
     let first = setting("QUIPU_FIRST_SEED").unwrap_or(1);
-    let count = setting("QUIPU_SEEDS").unwrap_or(count);
-    setting("QUIPU_SEED").map_or(first..first + count, |seed| seed..seed + 1)
+    let end = first + setting("QUIPU_SEEDS").unwrap_or(count);
+    let seeds = setting("QUIPU_SEED").map_or(first..end, |seed| seed..seed + 1);
+    println!("a search of {count} seeds runs {seeds:?}");
+    seeds
+}
+
+/// Returns true if the environment asks for no seeds. `cargo xtask seeds` starts each test so, to find the searches.
+pub(crate) fn is_dry_run() -> bool {
+    setting("QUIPU_SEEDS") == Some(0)
 }
 
 pub(crate) fn setting(name: &str) -> Option<u64> {

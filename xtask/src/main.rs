@@ -15,7 +15,7 @@
 //! |---|---|
 //! | [`ci`] | the steps of `test` and `check`, and their runner |
 //! | [`style`] | formatters, linters and `tidy` |
-//! | [`verify`] | proofs, fuzzing, mutation testing, known bugs, asymptotic costs |
+//! | [`verify`] | proofs, fuzzing, new seeds, mutation testing, known bugs, asymptotic costs |
 //! | [`delegate`] | running the benchmarks, and the tests with other software |
 //! | [`js`] | the npm package and the course |
 //! | [`release`] | release files, installation tests, previous releases |
@@ -51,6 +51,7 @@ use delegate::{BENCH, INTEROP, crdt, engines};
 use js::{example, npm, web};
 use release::{dist, record};
 use style::{lint, tidy};
+use verify::seeds::{self, SeedOptions};
 use verify::{fuzz, growth, museum, mutants, proofs};
 
 const HELP: &str = "\
@@ -89,6 +90,8 @@ Tasks:
   growth          Print how the costs of quipu-crdt grow when the input doubles; fail if one grows faster than documented
   fuzz [SECONDS]  Search for inputs that break a decoder, 60 seconds for each target; then minimize the corpus.
                   `fuzz --unpack` makes files of the corpus, and `fuzz --pack` minimizes and packs them again
+  seeds [FILTER]...
+                  Run the server's simulator on new, random seeds (15 minutes); `seeds --help` lists the options
   mutants [COMMIT]
                   Change the lines that differ from COMMIT (default: HEAD~1), one at a time, with cargo-mutants, and run
                   the tests on each change; minutes for each line
@@ -135,6 +138,7 @@ Examples:
   cargo xtask bench crdt --quick        A first overview: under 2 minutes once it is built
   cargo xtask growth                    After a change to a data type
   cargo xtask fuzz 600                  After a change to a decoder
+  cargo xtask seeds --minutes 5         After a change to replication
   cargo xtask mutants main              On a branch, after a change to a data type
   cargo xtask museum or_set             After a change to the tests of that type
   cargo xtask web                       After a change to the course, or to the simulator's results
@@ -157,6 +161,9 @@ fn main() -> ExitCode {
     }
     if let ["bench", "server", ..] = args.as_slice() {
         return run_delegated(BENCH, &args[1..]);
+    }
+    if let ["seeds", rest @ ..] = args.as_slice() {
+        return search_seeds(rest);
     }
     if let ["failover", ..] = args.as_slice() {
         return run_delegated(INTEROP, &args);
@@ -252,6 +259,22 @@ fn bench_crdt(args: &[&str]) -> ExitCode {
     }
 
     crdt::measure(&root(), args).unwrap_or_else(|error| exit_code(Err(error)))
+}
+
+fn search_seeds(args: &[&str]) -> ExitCode {
+    if has_help_flag(args) {
+        print!("{}", seeds::HELP);
+        return ExitCode::SUCCESS;
+    }
+
+    match SeedOptions::parse(args).map(|options| seeds::check(&root(), &options)) {
+        Ok(Ok(())) => ExitCode::SUCCESS,
+        Ok(Err(error)) => exit_code(Err(error)),
+        Err(error) => {
+            eprintln!("error: {error:#}; `cargo xtask seeds --help` lists the options");
+            ExitCode::from(2)
+        }
+    }
 }
 
 /// Runs a task of another program, and passes its exit code on.

@@ -22,6 +22,7 @@ use crate::tools::{
     RUBY, Tool,
 };
 use crate::tree::WORKSPACE;
+use crate::verify::seeds::{self, SeedOptions};
 use crate::verify::{museum, proofs};
 
 const fn step(
@@ -201,6 +202,8 @@ pub(super) const RELEASE: &[Step] = &[
     step("verdicts", "Judge every algorithm with every habit and launcher, for challenge 4 and the CRDT tasks",
         &[CC, GO, JDK, NODE, PYTHON, RUBY], verdicts).reading(HARNESS),
     step("samples", "Run the server's simulator without CI's ceiling on seeds", &[], samples)
+        .reading(Inputs::of(groups::STORE)),
+    step("new-seeds", "Run the server's simulator on new, random seeds for 15 minutes", &[], new_seeds)
         .reading(Inputs::of(groups::STORE)),
     step("shipped-npm", "Test the npm package as users get it, and check its sizes", NPM_TOOLS, npm::check_shipped)
         .reading(PACKAGE),
@@ -383,6 +386,10 @@ fn verdicts(root: &Path) -> Result<()> {
 /// Step `samples`: no search has a ceiling here, and the shortest ones get more seeds than they ask for.
 fn samples(root: &Path) -> Result<()> {
     run(rust_tests::runner_without_timeout(root, "faults")?.env("QUIPU_MIN_SEEDS", "25"))
+}
+
+fn new_seeds(root: &Path) -> Result<()> {
+    seeds::check(root, &SeedOptions::parse(&["--minutes", "15"])?)
 }
 
 /// Runs the randomized tests of the built-in nodes and of sites with more seeds.

@@ -1,7 +1,8 @@
-//! Verification beyond the test suite: proofs, fuzzing, mutation testing, known bugs and asymptotic costs.
+//! Verification beyond the test suite: proofs, fuzzing, new seeds, mutation testing, known bugs and asymptotic costs.
 
 pub(crate) mod fuzz;
 pub(crate) mod growth;
 pub(crate) mod museum;
 pub(crate) mod mutants;
 pub(crate) mod proofs;
+pub(crate) mod seeds;
