@@ -224,6 +224,9 @@ impl Cluster {
             );
             self.trace(|| state);
 
+            let version = self.site(at).inspect().version();
+            self.trace(|| format!("s{at} has the changes {version:?}"));
+
             let host = self.host(at);
             let (space, confirmed) = (
                 host.space_status(),
