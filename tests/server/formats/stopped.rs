@@ -7,8 +7,18 @@
 //! | kind | state |
 //! |---|---|
 //! | `partitioned` | Both sites have written during a partition. |
-//! | `half-upgraded` | The same, but tokyo has forgotten the third member, and has switched to format 9. |
+//! | `half-upgraded` | The same, but tokyo has forgotten the third member, and has switched to format 9, or from 9 to 10. |
 //! | `on-shared-log` | One site has not read the end of the log, and both have written without NATS. |
+//! | `unlinked` | Rome has unlinked large hashes and sorted sets without listing their sums, and tokyo has incremented them. |
+//!
+//! `unlinked` is a cluster of two sites that 0.1.7 has begun. The names of its keys say where their removals are:
+//!
+//! | key | removal |
+//! |---|---|
+//! | `searched` | Tokyo has applied it after a search of its WAL, which has the frame with the sums that it has found. |
+//! | `saved` | Rome's snapshot has its frame and its tombstones. |
+//! | `forgotten`, `forgotten-board` | It is in rome's WAL, and tokyo has the concurrent increments only in its own WAL. |
+//! | `recent`, `quiet` | The same, but tokyo has them in memory too, or has none. |
 //!
 //! The writes are concurrent increments, edits, removals and expiries of the same keys. Nothing can record them again.
 
@@ -145,13 +155,19 @@ fn sites_that_were_stopped_during_a_partition_exchange_their_older_frames() {
 #[test]
 #[ignore = "slow: starts many processes"]
 fn sites_that_were_stopped_half_upgraded_exchange_frames_of_both_formats() {
-    check_all("half-upgraded", 4..=8);
+    check_all("half-upgraded", 4..=9);
 }
 
 #[test]
 #[ignore = "needs nats-server"]
 fn sites_that_were_stopped_append_their_older_frames_to_the_shared_log() {
-    check_all("on-shared-log", 5..=8);
+    check_all("on-shared-log", 5..=9);
+}
+
+#[test]
+#[ignore = "slow: starts many processes"]
+fn removals_without_a_list_of_sums_keep_exactly_the_concurrent_increments() {
+    check_all("unlinked", 10..=10);
 }
 
 #[test]
