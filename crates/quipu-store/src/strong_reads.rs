@@ -7,16 +7,10 @@
 use crate::causal::INTERVAL;
 use crate::command::CommandSpec;
 use crate::database::Database;
-use crate::format::READ_ROUNDS;
 use crate::keyspace::Content;
 use crate::mode::Mode;
 use crate::store::{Policy, Store};
 use crate::types::{Fields, Kind, Stream};
-
-/// Returns true if a site with this newest format takes part in such reads.
-pub const fn is_supported(format: u8) -> bool {
-    format >= READ_ROUNDS
-}
 
 /// Returns true if a command only reads the keys that it declares, and its reply names neither a clock nor a site.
 pub fn is_plain_read(command: &CommandSpec) -> bool {

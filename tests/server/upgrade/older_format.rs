@@ -1,5 +1,6 @@
 //! The previous release can still write an older format, because a member has been absent since an earlier upgrade.
 
+use quipu_server::OLDEST_WRITTEN;
 use quipu_testkit::program;
 
 use super::previous;
@@ -10,7 +11,7 @@ use crate::formats::stopped::Stopped;
 #[test]
 #[ignore = "slow: starts many processes"]
 fn sites_that_keep_an_older_format_for_an_absent_member_are_replaced_one_at_a_time() {
-    check_concurrently(4..=8, |format| {
+    check_concurrently(4..=9, |format| {
         let (previous, new) = (previous(), program());
         let mut cluster = Stopped::start("partitioned", format, [&new, &previous]);
         cluster.check();
@@ -19,7 +20,7 @@ fn sites_that_keep_an_older_format_for_an_absent_member_are_replaced_one_at_a_ti
         cluster
             .sites
             .iter()
-            .for_each(|site| assert!(site.info("format") >= 9));
+            .for_each(|site| assert!(site.info("format") >= OLDEST_WRITTEN.into()));
         for (index, release) in [(0, &previous), (1, &new), (0, &new)] {
             cluster.restart(index, release);
             cluster.check();

@@ -1,4 +1,4 @@
-//! Reads of strong keys while the sites get a new program. They leave the log only once all sites have it.
+//! Reads of strong keys while the sites get a new program.
 
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};

@@ -6,7 +6,7 @@
 //! During a rotation, a site has several secrets. The accepting site proves its first one, and the dialing site answers
 //! with the same, if it has it. The messages do not differ from those of a site with one secret.
 //!
-//! A release before 0.1.6 is refused whatever it proves, because the proof of the oldest ones can be forged.
+//! A release before the previous one is refused whatever it proves, because the proof of the oldest ones can be forged.
 
 use std::io::{self, ErrorKind};
 use std::time::Duration;
@@ -128,7 +128,7 @@ pub(crate) async fn accept(
     Ok(run(&shard, reader, writer, transport, &theirs).await?)
 }
 
-/// Sends a site of a release before 0.1.6 the reason for its refusal. This site logs it when it dials that one.
+/// Sends a site of a release before the previous one the reason for its refusal. This site logs it when it dials that one.
 async fn refuse_release(
     shard: &ShardHandle,
     mut reader: impl AsyncRead + Unpin,
@@ -138,7 +138,7 @@ async fn refuse_release(
     shard
         .get()?
         .logger
-        .log_link_state(STRANGER, "refused, because it runs a release before 0.1.6");
+        .log_link_state(STRANGER, "refused, because it runs a release before 0.1.7");
     with_timeout(send_problem(&mut reader, &mut writer, reason)).await?;
     Err(ErrorKind::PermissionDenied.into())
 }

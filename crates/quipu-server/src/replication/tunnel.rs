@@ -42,7 +42,7 @@ const MAX_RECEIVED: usize = 48 << 20;
 const REPLY_TO: &str = "Quipu-Inbox";
 const CANNOT_LINK: &str = "cannot accept links";
 const UNSIGNED: &str = "refused, because it does not sign with the cluster's secret: give it that secret. If it runs a \
-    release before 0.1.6, upgrade all sites to 0.1.6 first, or stop all sites and then start them with the newer release";
+    release before 0.1.6, upgrade all sites to 0.1.6 and then to 0.1.7 first, or stop all sites and then start them with the newer release";
 
 /// The reading end and the writing end of a tunnel.
 type Tunnel = (DuplexStream, DuplexStream);

@@ -28,7 +28,7 @@ pub(crate) mod start;
 mod tests;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{ELECTED, Position, RaftGroupReport, Store, Term, Voter, draft, strong_reads};
+use quipu_store::{ELECTED, Position, RaftGroupReport, Store, Term, Voter, draft};
 
 use crate::consensus::{Raft, RaftLog, RaftOptions, RaftStatus};
 use crate::home::Homes;
@@ -146,13 +146,9 @@ impl Election {
         })
     }
 
-    /// Returns true if all sites answer read rounds. A witness has no say in the store's format.
-    pub(crate) fn has_read_rounds(&self, store: &Store) -> bool {
-        let of_witnesses = self.links.iter().map(|(_, hello)| hello.formats.1);
+    /// Returns true if the site takes part in elections, and so in read rounds.
+    pub(crate) const fn has_read_rounds(&self) -> bool {
         self.is_active
-            && of_witnesses
-                .chain([store.format()])
-                .all(strong_reads::is_supported)
     }
 
     /// Sends heartbeats, starts elections, and does the leader's periodic work.

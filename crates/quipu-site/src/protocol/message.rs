@@ -161,7 +161,7 @@ pub enum Message<'a> {
     Inquiry(Inquiry),
     /// The answer to each [`Message::Inquiry`].
     InquiryAnswer(InquiryAnswer),
-    /// The format that the sender writes. Only release 0.1.6 sends it, to its witnesses, and it is ignored.
+    /// The format that the sender writes. Only release 0.1.6 has sent it, to its witnesses.
     Format(u8),
 }
 
@@ -348,8 +348,8 @@ impl Hello {
             return Ok(());
         }
         Err(Reason::for_both(format!(
-            "{} runs a release before 0.1.6, which cannot link to the newer release of {me}: upgrade all sites to \
-             0.1.6 first, or stop all sites and then start them with the newer release",
+            "{} runs a release before 0.1.7, which cannot link to the newer release of {me}: upgrade all sites to \
+             0.1.7 first, or stop all sites and then start them with the newer release",
             self.site.escape_debug()
         )))
     }
@@ -418,7 +418,7 @@ mod tests {
 
     #[test]
     fn a_site_or_a_witness_of_an_older_release_is_refused_with_both_ways_to_upgrade() {
-        for (role, newest) in [(Role::Voter, 4), (Role::Voter, 8), (Role::Witness, 8)] {
+        for (role, newest) in [(Role::Voter, 4), (Role::Voter, 9), (Role::Witness, 9)] {
             // The cluster still writes the format of the previous release.
             let store = Store::new(ReplicaId::new("paris".into(), 1), 7);
             let settings = Settings {
@@ -433,7 +433,7 @@ mod tests {
             };
             let reason = paris.link(&hello).unwrap_err().text;
             assert!(
-                reason.contains("to 0.1.6 first") && reason.contains("stop all sites"),
+                reason.contains("to 0.1.7 first") && reason.contains("stop all sites"),
                 "{reason}"
             );
 

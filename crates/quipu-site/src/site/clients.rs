@@ -186,7 +186,7 @@ impl Site {
         if home == ELECTED
             && only_reads(&task)
             && requests.may_hold_after(previous)
-            && self.election.has_read_rounds(&self.store)
+            && self.election.has_read_rounds()
         {
             return Ok(requests.hold(task, previous, &mut self.store, now));
         }

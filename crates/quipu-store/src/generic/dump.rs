@@ -42,12 +42,6 @@ macro_rules! transfers {
             }
         }
 
-        /// Fails if some site cannot read the value yet.
-        fn check_format(store: &Store, value: &Value) -> Result {
-            $($(#[$only])* types::$content::check_dump(store, value)?;)*
-            Ok(())
-        }
-
         /// Writes a value under a key without content.
         fn write_value(store: &mut Store, key: &[u8], value: &Value) {
             $($(#[$only])* if types::$content::write_dump(store, key, value).is_some() {
@@ -111,7 +105,6 @@ pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
         store.now()
     };
     let value = read_value(content, version, now).ok_or(MALFORMED)?;
-    check_format(store, &value)?;
 
     store.reset_key(key);
     let expiry = if is_absolute {

@@ -5,9 +5,12 @@
 use quipu_crdt::{Lattice as _, NodeName};
 
 use super::*;
+use crate::frame::Parsed;
 use crate::testing::{
-    bulk, frames_of, id, pair, pass, receive_all, restored, say, store, store_at,
+    apply, bulk, frames_of, id, in_format, pair, pass, receive_all, restored, say, store, store_at,
 };
+use crate::types::transaction::RunChange;
+use crate::types::{AnyChange, Change};
 use crate::{Cursor, Database, Frame, Output, Recording, Replies, Reply, Version, execute, play};
 
 const SITES: [&str; 3] = ["oslo", "paris", "tokyo"];
@@ -577,14 +580,31 @@ fn a_known_id_with_other_increments_is_rejected() {
 }
 
 #[test]
-fn an_id_of_the_previous_format_stays_known_and_has_no_fingerprint() {
-    let mut old = Store::new(id("paris", 1), 7);
-    old.upgrade_format(crate::format::CHECKED_COUNTS - 1);
-    transact(&mut old, "QUIPU.ONCE ids x; INCR a");
-    frames_of(&mut old);
+fn an_id_of_format_9_stays_known_and_has_no_fingerprint() {
+    let [mut paris, mut tokyo] = pair();
+    transact(&mut paris, "QUIPU.ONCE ids x; INCR a");
+    let frames = frames_of(&mut paris);
+    let mut frame = Parsed::parse(&frames[0].bytes).unwrap();
+    for change in &mut frame.changes {
+        if let Change::Part {
+            change: AnyChange::Runs(run),
+            ..
+        } = change
+            && let RunChange::CheckedCount {
+                id, span, amounts, ..
+            } = run
+        {
+            *run = RunChange::Count {
+                id: *id,
+                span: *span,
+                is_correction: false,
+                amounts: std::mem::take(amounts),
+            };
+        }
+    }
+    apply(&mut tokyo, &in_format(9, vec![frame.encode()]));
 
-    let mut new = restored(&old, "paris", 2);
-    new.upgrade_format(crate::FORMAT);
+    let mut new = restored(&tokyo, "tokyo", 2);
     assert_eq!(
         transact(&mut new, "QUIPU.ONCE ids x LOCAL; INCRBY a 2"),
         [0, 1].map(Reply::Integer)

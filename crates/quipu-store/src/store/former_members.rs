@@ -24,7 +24,6 @@ use serde::{Deserialize, Serialize};
 use super::Store;
 use crate::causal::{Dot, Incarnation, Version};
 use crate::database::RESERVED;
-use crate::format::ORDERLY_STOPS;
 use crate::types::Fields;
 use crate::types::raft_group::ELECTED;
 
@@ -88,10 +87,10 @@ impl Store {
         self.write_reserved(&field_of(site), &value);
     }
 
-    /// Records that this site stops, and takes no further writes. Does nothing before format 10.
+    /// Records that this site stops, and takes no further writes.
     pub fn record_stop(&mut self) {
         let me = self.id().node;
-        if self.format >= ORDERLY_STOPS && self.standing(me).is_none() {
+        if self.standing(me).is_none() {
             self.set_standing(me, Some(Standing::Stopped));
         }
     }

@@ -1,4 +1,4 @@
-//! Reading the formats 4 to 8, which this program does not write.
+//! Reading the formats 4 to 9, which this program does not write.
 //!
 //! Their snapshots and frames stay in data directories, backups and shared logs, and sites still send each other such
 //! frames from their WALs. So an old frame can arrive at any time, even after frames of the newest format.
@@ -10,6 +10,7 @@
 //! | 7 | Ranked expiries, timed expiries of fields, edits of strings, refunds, watched keys |
 //! | 8 | Baselines, the sparse matrix clock, the number of keys in a head, packed keys |
 //! | 9 | Tombstones, ids of transactions, milestones, additions to HLLs, debts of stocks |
+//! | 10 | Packed sums, checked counts, backdated writes, absolute scores, separate records, orderly stops |
 //!
 //! A later format only appends to [`Change`](crate::types::Change) and to a chunk, so those need no reader of their
 //! own. Old values that follow other rules than new ones are kept with their types:
@@ -25,7 +26,6 @@ use postcard::take_from_bytes;
 use super::Store;
 use super::snapshot::HeadContent;
 use crate::causal::{History, Interval, Intervals, Matrix, Times};
-use crate::format::OLDEST_WRITTEN;
 
 /// Returns true if the changes of a frame in this format have the time of its header.
 pub(super) const fn has_times(format: u8) -> bool {
@@ -42,7 +42,12 @@ pub(crate) const fn has_baselines(format: u8) -> bool {
     format >= 8
 }
 
-/// Decodes the head of a snapshot in one of these formats, after its version and time. Returns `None` if it is corrupt.
+/// Returns true if the releases with this format keep tombstones, and sign their messages in a shared log.
+pub(super) const fn has_tombstones(format: u8) -> bool {
+    format >= 9
+}
+
+/// Decodes the head of a snapshot in a format before 9, after its version and time. Returns `None` if it is corrupt.
 pub(super) fn decode_head(bytes: &[u8], format: u8) -> Option<HeadContent<'_>> {
     let (ids, rest) = take_from_bytes(bytes).ok()?;
     let (matrix, rest) = if has_baselines(format) {
@@ -79,12 +84,12 @@ pub(super) fn decode_head(bytes: &[u8], format: u8) -> Option<HeadContent<'_>> {
 }
 
 impl Store {
-    /// Returns the format of an earlier release, if the store has loaded only snapshots and frames of such formats.
+    /// Returns a format before 9, if the store has loaded only snapshots and frames of such formats.
     pub const fn older_format(&self) -> Option<u8> {
-        match self.loaded_format {
-            1..OLDEST_WRITTEN => Some(self.loaded_format),
-            _ => None,
+        if self.loaded_format == 0 || has_tombstones(self.loaded_format) {
+            return None;
         }
+        Some(self.loaded_format)
     }
 
     /// Ends the [older format](Self::older_format), and returns it. A site calls this before its first write.

@@ -13,7 +13,6 @@ use super::sums::{OwnedIncrements, cells_with_sums, freed, hashes, visit_sums_in
 use super::{Store, fields};
 use crate::causal::{Dot, Version};
 use crate::collections::LARGE;
-use crate::format::PACKED_REMOVALS;
 use crate::keyspace::{Content, Expiry, NEVER, PREFETCHED, View};
 use crate::types::removed_sum::Place;
 use crate::types::stock::{is_share, is_stock};
@@ -156,7 +155,7 @@ impl Store {
 
         let passed = content.last_passed_expiry(until);
         let cells = cells_with_sums(content);
-        let can_clear = since == 0 && expiry <= until && self.format >= PACKED_REMOVALS;
+        let can_clear = since == 0 && expiry <= until;
         if may_take_steps && cells >= if can_clear { MAX_CLEARED } else { LARGE } {
             let purge = Purge {
                 since,

@@ -26,7 +26,6 @@ use super::unlink::concurrent_writes;
 use super::{fields, updates};
 use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
-use crate::format::BACKDATED_WRITES;
 use crate::frame::{Frame, FrameError, Header, Lookahead, Parsed, header};
 use crate::keyspace::{Content, PREFETCHED, TimeIndex};
 use crate::mode::Mode;
@@ -185,9 +184,7 @@ impl Store {
         self.pending_frames.append(change);
         if let OnceStage::Count(_, amounts, _) = &mut self.once {
             amounts.record(number, change);
-            if self.format >= BACKDATED_WRITES {
-                amounts.record_writes(number, change);
-            }
+            amounts.record_writes(number, change);
         }
         Dot::new(self.me, number)
     }

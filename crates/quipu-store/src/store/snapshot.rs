@@ -35,7 +35,6 @@ use super::tombstones::TombstoneCursor;
 use crate::buffer::Rope;
 use crate::causal::{Dot, History, Times};
 use crate::database::RESERVED;
-use crate::format::OLDEST_WRITTEN;
 use crate::frame::{Frame, FrameError, check_format};
 use crate::keyspace::{Env, Keyspace, Object, PREFETCHED};
 use crate::types::Change;
@@ -240,10 +239,10 @@ impl Store {
         let format = check_format(head)?;
         let corrupt = FrameError::Malformed { at: 1 };
         let (head, rest) = postcard::take_from_bytes::<SnapshotHead>(head).map_err(|_| corrupt)?;
-        let content = if format < OLDEST_WRITTEN {
-            legacy::decode_head(rest, format)
-        } else {
+        let content = if legacy::has_tombstones(format) {
             HeadContent::decode(rest)
+        } else {
+            legacy::decode_head(rest, format)
         };
         let content = content.ok_or(corrupt)?;
         let HeadExtension { removed, recent } = content.flushes;

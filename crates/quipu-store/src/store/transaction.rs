@@ -6,7 +6,6 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::Store;
-use crate::format::CHECKED_COUNTS;
 use crate::protocol::{Output, Recording, Replies, Reply, elements_of, play, split_replies};
 use crate::types::transaction::{Amounts, CountFingerprint, IdHash, RunChange, StoredOutcome};
 use crate::types::{AnyChange, Change};
@@ -136,16 +135,16 @@ impl Store {
 
         let id = new.id;
         let change = match fingerprint {
-            Some(fingerprint) if self.format >= CHECKED_COUNTS => RunChange::CheckedCount {
+            Some(fingerprint) => RunChange::CheckedCount {
                 id,
                 span,
                 fingerprint,
                 amounts,
             },
-            _ => RunChange::Count {
+            None => RunChange::Count {
                 id,
                 span,
-                is_correction: fingerprint.is_none(),
+                is_correction: true,
                 amounts,
             },
         };

@@ -18,7 +18,6 @@ use super::Store;
 use super::flush::{RecentFrames, seen_at};
 use super::sums::{cells_with_sums, has_sums_of_others};
 use crate::causal::{Author, Dot, History, Incarnation};
-use crate::format::UNLISTED_REMOVALS;
 use crate::frame::{Frame, Parsed};
 use crate::keyspace::Content;
 use crate::types::Change;
@@ -165,7 +164,7 @@ impl Store {
     /// Does what [`Self::delete`] does, in constant time if that is [allowed](Self::allow_unlink).
     pub(crate) fn unlink(&mut self, key: &[u8]) {
         // The frame of a draft can commit when no site has the frames any more that the draft lacked.
-        let is_allowed = self.format >= UNLISTED_REMOVALS && !self.draft.is_on();
+        let is_allowed = !self.draft.is_on();
         let min_entries = self.unlinks.min_entries.filter(|_| is_allowed);
         let is_slow = |content: Content<'_>| {
             min_entries.is_some_and(|min| cells_with_sums(content) >= min)

@@ -15,7 +15,6 @@ use super::{class, fields};
 use crate::causal::{Dot, HELD};
 use crate::collections::LARGE;
 use crate::database::{Databases, RESERVED};
-use crate::format::PACKED_REMOVALS;
 use crate::keyspace::{Content, NEVER, View};
 use crate::number::Number;
 use crate::protocol::Result;
@@ -29,11 +28,6 @@ use crate::types::{AnyChange, Change, Fields, Ids, Scalar, Target, Visible};
 pub(crate) trait Portable {
     /// Writes the content that readers see, for `COPY`, `RENAME` and `MOVE`.
     fn copy_to(&self, store: &mut Store, key: &[u8]);
-
-    /// Fails if a value of `RESTORE` has this type, and some site cannot read it yet.
-    fn check_dump(_: &Store, _: &Value) -> Result {
-        Ok(())
-    }
 
     /// Writes a value of `RESTORE`. Returns `None` if it has another type.
     fn write_dump(_: &mut Store, _key: &[u8], _: &Value) -> Option<()> {
@@ -459,9 +453,7 @@ impl Store {
     /// Removes the hash and the sorted set of a key, if they have many counters.
     pub(super) fn clear_large_maps(&mut self, key: &[u8]) {
         let content = self.keys.content(key);
-        let Some(content) =
-            content.filter(|it| self.format >= PACKED_REMOVALS && cells_with_sums(*it) >= LARGE)
-        else {
+        let Some(content) = content.filter(|it| cells_with_sums(*it) >= LARGE) else {
             return;
         };
 

@@ -361,25 +361,21 @@ impl Change<'_> {
     pub(crate) const fn format(&self) -> u8 {
         match self {
             Self::Field { .. } | Self::Edit { .. } | Self::Sale { .. } | Self::Watched { .. } => 7,
-            Self::ClearMaps { .. } => crate::format::PACKED_REMOVALS,
-            Self::UnlinkMaps { .. } => crate::format::UNLISTED_REMOVALS,
-            Self::Backdate { .. }
+            Self::ClearMaps { .. }
+            | Self::UnlinkMaps { .. }
+            | Self::Backdate { .. }
             | Self::Part {
-                change: AnyChange::SortedSet(super::zset::ScoreChange::Backdate { .. }),
-                ..
-            } => crate::format::BACKDATED_WRITES,
-            Self::Part {
                 change:
-                    AnyChange::SortedSet(super::zset::ScoreChange::Write {
-                        rule: super::string::Rule::GreaterAbsolute,
-                        ..
-                    }),
+                    AnyChange::SortedSet(
+                        super::zset::ScoreChange::Backdate { .. }
+                        | super::zset::ScoreChange::Write {
+                            rule: super::string::Rule::GreaterAbsolute,
+                            ..
+                        },
+                    )
+                    | AnyChange::Runs(super::transaction::RunChange::CheckedCount { .. }),
                 ..
-            } => crate::format::ABSOLUTE_SCORES,
-            Self::Part {
-                change: AnyChange::Runs(super::transaction::RunChange::CheckedCount { .. }),
-                ..
-            } => crate::format::CHECKED_COUNTS,
+            } => 10,
             Self::Part {
                 change: AnyChange::Runs(_) | AnyChange::Hll(_),
                 ..

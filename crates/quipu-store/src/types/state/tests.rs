@@ -710,32 +710,3 @@ fn corrupt_bytes_change_nothing_or_replicate_as_a_state() {
     }
     assert!(accepted > 100 && refused > 1000, "{accepted} {refused}");
 }
-
-#[test]
-fn a_replaced_record_is_refused_until_all_sites_can_read_it() {
-    let mut document = Causal::<Document>::new();
-    let [first, second] = [1, 2].map(|number| {
-        let record = Json::from_iter([("id", Json::Int(number))]);
-        wire::encode(
-            &document
-                .set(id("ada", 1), &[Step::Key("user")], record)
-                .unwrap(),
-        )
-    });
-
-    let mut upgraded = store("b", 1);
-    assert_eq!(state(&mut upgraded, "JOIN", &[&second]), CHANGED);
-    let dump = bytes(call(&mut upgraded, &[b"DUMP", b"k"]));
-
-    let mut mixed = Store::new(id("a", 1), 7);
-    assert_eq!(state(&mut mixed, "JOIN", &[&first]), CHANGED);
-    for reply in [
-        state(&mut mixed, "JOIN", &[&second]),
-        call(&mut mixed, &[b"RESTORE", b"k", b"0", &dump, b"REPLACE"]),
-    ] {
-        assert!(
-            matches!(&reply, Reply::Error(text) if text.contains("replaced records")),
-            "{reply:?}"
-        );
-    }
-}

@@ -9,7 +9,6 @@ use quipu_rdb::Value;
 use serde_bytes::Bytes;
 
 use super::{DUMP_PREFIX, Generations, StateChange, encode_for_readers};
-use crate::format::SEPARATE_RECORDS;
 use crate::protocol::{ErrorReply, Result, STATE_MISMATCH};
 use crate::store::{Portable, Store};
 use crate::types::{AnyChange, Change};
@@ -31,7 +30,6 @@ pub(super) fn join_state(
 ) -> Result<bool> {
     let current = store.part(key)?.and_then(Generations::visible);
     let mut delta = AnyState::decode(bytes).map_err(|error| decode_error("delta", &error))?;
-    require_revision(store, &delta)?;
 
     let Some(current) = current else {
         if delta.is_bottom() && !creates {
@@ -105,14 +103,6 @@ fn too_large(size: usize, limit: usize) -> ErrorReply {
     format!("TOOLARGE the state would take about {size} bytes, and the limit is {limit}").into()
 }
 
-/// Fails if some site cannot decode this state yet. That site would skip the change, and differ for ever.
-fn require_revision(store: &Store, state: &AnyState) -> Result {
-    match state.revision() {
-        ..3 => Ok(()),
-        _ => store.require(SEPARATE_RECORDS, "replaced records in a Document"),
-    }
-}
-
 /// Drops the events of a fast clock, which would close the present window of a counter for all readers. Only the site
 /// that receives a delta does this, so all sites join the same changes.
 ///
@@ -155,10 +145,6 @@ impl Portable for Generations {
                 StateChange::Create(Bytes::new(&content.encode())),
             );
         }
-    }
-
-    fn check_dump(store: &Store, value: &Value) -> Result {
-        dumped_state(value).map_or(Ok(()), |state| require_revision(store, &state))
     }
 
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {

@@ -14,7 +14,6 @@ use std::collections::BTreeMap;
 use super::SortedSet;
 use super::writes::{increment_score, remove_scores, write_scores};
 use crate::database::key_at;
-use crate::format::ABSOLUTE_SCORES;
 use crate::number::Number;
 use crate::protocol::{
     Args, ErrorReply, Null, NullArray, Output, Random, Result, Scan, Scanned, ToReply, choice,
@@ -148,9 +147,6 @@ pub(crate) fn zadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         return Err(ErrorReply::SYNTAX);
     }
     options.check(pairs.len())?;
-    if options.is_absolute {
-        store.require(ABSOLUTE_SCORES, "ZADD with ABS")?;
-    }
 
     let mut scores = Few::with_capacity(pairs.len());
     for [score, member] in pairs {
