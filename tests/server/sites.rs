@@ -122,18 +122,13 @@ fn waitaof_makes_sites_sync_what_the_client_wrote() {
     );
     tokyo.client().until("EXISTS k", |reply| reply == ":0");
 
-    // The tick after a join syncs the WAL.
+    // Sites with peers also sync by themselves every few seconds, so not each write is seen unsynced.
     let mut client = paris.client();
     client.until("QUIPU.MEMBERS", |members| members.contains("tokyo"));
-    for line in ["BLPOP none 0.3", "SET joined 1", "WAITAOF 1 0 30000"] {
-        client.call(line);
-    }
-
-    client.expect(&[
-        ("SET k v", "+OK"),
-        ("WAIT 1 30000", ":1"),
-        ("WAITAOF 0 0 0", "*[:0 :0]"),
-    ]);
+    wait_for("a write that is replicated and not synced", || {
+        client.expect(&[("SET k v", "+OK"), ("WAIT 1 30000", ":1")]);
+        (client.call("WAITAOF 0 0 0") == "*[:0 :0]").then_some(())
+    });
     client.expect(&[
         ("WAITAOF 1 0 30000", "*[:1 :0]"),
         ("WAITAOF 1 1 30000", "*[:1 :1]"),

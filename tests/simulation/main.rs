@@ -18,6 +18,7 @@
 //! - `resources.rs`: the limits of memory and disk space.
 //! - `departures.rs`: sites that leave, and lost stock.
 //! - `absences.rs`: the counts of sites that return late, or never.
+//! - `stability.rs`: removals by sites that have lost changes.
 //! - `swarm.rs`: the law of counts, with features and faults that each seed combines anew.
 //! - `profile.rs`: the sites, timing, faults and clients of a run. `run.rs`: its phases.
 //! - `cluster/`: the event queue, and the processes, disks and networks that it drives.
@@ -67,5 +68,6 @@ mod run;
 mod scenarios;
 mod search;
 mod sharding;
+mod stability;
 mod swarm;
 mod workloads;

@@ -391,7 +391,7 @@ fn a_write_of_a_third_site_is_confirmed_at_once_to_a_client_that_waits() {
 }
 
 /// Runs a scenario on a cluster whose sites are all linked.
-fn play(profile: &Profile, scenario: Scenario) {
+pub(crate) fn play(profile: &Profile, scenario: Scenario) {
     search_with(
         SEEDS,
         |_| *profile,

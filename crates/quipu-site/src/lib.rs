@@ -113,12 +113,12 @@ pub use host::{Evictor, MemoryStatus, Process};
 pub use maintenance::{LostStock, ReclaimError, ReclaimOptions, WalRetention};
 pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
-    CLOCKS_DIFFER, Class, DeltaHeartbeat, Divergence, Effect, EngineReply, EngineRequest, Envelope,
-    Hello, IN_SYNC, Input, Inquiry, InquiryAnswer, MERGING, Message, MonotonicTime, Now, Outcome,
-    Publication, Reading, Reason, Role, SnapshotPart, SnapshotStep, StoredMessage, Task, TopicKind,
-    TransferStatus, WalOffset, WallTime, begins_batch,
+    CLOCKS_DIFFER, Class, DeltaHeartbeat, DiskReport, Divergence, Effect, EngineReply,
+    EngineRequest, Envelope, Hello, IN_SYNC, Input, Inquiry, InquiryAnswer, MERGING, Message,
+    MonotonicTime, Now, Outcome, Publication, Reading, Reason, Role, SnapshotPart, SnapshotStep,
+    StoredMessage, Task, TopicKind, TransferStatus, WalOffset, WallTime, begins_batch,
 };
-pub use replica::{CausalBuffer, DISK_FULL, Rejection};
+pub use replica::{CausalBuffer, DISK_FULL, RESTORED, Rejection};
 pub use replication::{Absences, Audience, Backlog, Peer};
 pub use settings::{ON_SHARED_LOG, Settings};
 pub use shared_log::reader::LogReader;

@@ -9,7 +9,9 @@ use quipu_crdt::ReplicaId;
 use quipu_store::{Database, FORMAT, Frame, Replies, Reply, Store, Version, execute};
 use serde_bytes::ByteBuf;
 
-use crate::protocol::{CatchUp, DeltaHeartbeat, LinkStatus, MonotonicTime, WalOffset, WallTime};
+use crate::protocol::{
+    CatchUp, DeltaHeartbeat, DiskReport, LinkStatus, MonotonicTime, WalOffset, WallTime,
+};
 use crate::replica::Cx;
 use crate::{
     Effect, Entry, Hello, Input, MemoryWal, Message, Now, Settings, Site, SnapshotStep, Task, Wal,
@@ -252,7 +254,7 @@ impl TestSite {
         messages
     }
 
-    /// Receives a heartbeat of a site whose wall clock shows `time`.
+    /// Receives a heartbeat of a site whose wall clock shows `time`, and which has everything on disk.
     pub(crate) fn receive_heartbeat(
         &mut self,
         incarnation: ReplicaId,
@@ -265,7 +267,13 @@ impl TestSite {
             time,
             self.now.monotonic,
         ));
-        self.receive(incarnation.node.as_str(), &[heartbeat.encode()]);
+        let on_disk = Message::OnDisk(DiskReport {
+            incarnation,
+            entries: version.iter().collect(),
+            is_restored: false,
+        });
+        let messages = [heartbeat.encode(), on_disk.encode()];
+        self.receive(incarnation.node.as_str(), &messages);
     }
 
     /// Receives frames of other sites directly, without a link.

@@ -16,8 +16,11 @@
 /// kinds of changes at the end of `Change`. The encoding does not describe itself, so existing kinds never
 /// change. A store writes them only once [`Store::upgrade_format`](crate::Store::upgrade_format) allows it.
 ///
-/// Format 10 is released. The next change to stored or sent data raises this to 11.
-pub const FORMAT: u8 = 10;
+/// Format 10 is released. Format 11 takes all changes to stored or sent data until the next release.
+pub const FORMAT: u8 = 11;
+
+/// The first format whose sites report what they have on disk.
+pub const DISK_REPORTS: u8 = 11;
 
 /// The oldest format that this program reads.
 pub const OLDEST: u8 = 4;

@@ -113,7 +113,7 @@ pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};
 pub use digest::{digest, digest_of_reply, is_small};
 pub use execute::{execute, reject_unknown, run};
-pub use format::{FORMAT, OLDEST, OLDEST_WRITTEN};
+pub use format::{DISK_REPORTS, FORMAT, OLDEST, OLDEST_WRITTEN};
 pub use frame::{Frame, FrameError, affects, keys_of, results_of};
 pub use generic::databases::count_keys;
 pub use generic::homes::move_home;

@@ -98,12 +98,10 @@ impl Network {
         self.routes[at].iter().any(|route| route.socket.is_some())
     }
 
-    /// Returns true if a machine can send to no other one.
+    /// Returns true if a machine is cut off from all others.
     pub(crate) fn is_isolated(&self, at: usize) -> bool {
-        self.routes[at]
-            .iter()
-            .enumerate()
-            .all(|(to, route)| to == at || route.is_cut)
+        let mut routes = self.routes[at].iter().enumerate();
+        self.routes.len() > 1 && routes.all(|(to, route)| to == at || route.is_cut)
     }
 }
 

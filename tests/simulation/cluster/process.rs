@@ -5,7 +5,7 @@ use std::num::NonZeroU64;
 use quipu_crdt::ReplicaId;
 use quipu_site::{
     Action, Dependency, Disk as _, Durability, Effect, EngineReply, Evictor, Host, HostContext,
-    Input, MERGING, ON_SHARED_LOG, Opened, Settings, Site, SnapshotStep, Wal as _,
+    Input, MERGING, ON_SHARED_LOG, Opened, RESTORED, Settings, Site, SnapshotStep, Wal as _,
 };
 use quipu_store::{CommandSpec, Frame, Replies, Reply};
 
@@ -75,6 +75,9 @@ impl Cluster {
         let mut site = Site::open(opened, self.settings(at), seed);
         if storage.is_behind() {
             site.mark_behind();
+        }
+        if storage.is_restored() {
+            site.mark_restored();
         }
 
         let id = site.id();
@@ -180,12 +183,33 @@ impl Cluster {
 
     /// Runs a command in the database with this number.
     pub(crate) fn call_in(&mut self, at: usize, database: usize, line: &str) -> Reply {
+        if self.refuses(at, line) {
+            return Reply::Error(RESTORED.into());
+        }
+
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();
         let site = self.site(at);
         let database = site.database(database).expect("the format has databases");
         site.execute(database, &args, &mut replies);
         replies.take().pop().expect("every command has a reply")
+    }
+
+    /// Returns true if a site refuses a command, because it was restored.
+    pub(crate) fn refuses(&mut self, at: usize, line: &str) -> bool {
+        let site = self.site(at);
+        if !site.is_restored() {
+            return false;
+        }
+
+        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        let is_refused =
+            CommandSpec::find(&args).is_some_and(|it| site.refuses_removal(it, &args[1..]));
+        if is_refused {
+            self.trace(|| format!("s{at} refuses {line:.40}"));
+            self.count_event("refused removals");
+        }
+        is_refused
     }
 
     /// Runs a command at the present time and commits it, without a client that waits for the host.

@@ -9,7 +9,8 @@ use std::io;
 use quipu_crdt::ReplicaId;
 use quipu_site::data_dir::{
     DataDirWriter, Files, HEAD, OpenError, PendingSync, WalWriter, append_record, file_name,
-    identify, is_behind, mark_behind, open, read_absences, record, records, write_absences,
+    identify, is_behind, is_restored, mark_behind, mark_if_copied, open, read_absences, record,
+    records, write_absences,
 };
 use quipu_site::{
     Absences, DiskSpace, Durability, Entry, MonotonicTime, Opened, SnapshotStep, SpacePlan, Wal,
@@ -77,6 +78,7 @@ impl Storage {
         if found.is_torn {
             mark_behind(disk, true).expect("the disk works at a start");
         }
+        mark_if_copied(disk, &found.content).expect("the disk works at a start");
         let numbers = identify(disk, seed, false).expect("the disk works at a start");
         found.content.set_directory_numbers(numbers);
 
@@ -156,6 +158,11 @@ impl Storage {
     /// Returns true if the directory is marked as behind: other sites may have changes of this site that it lacks.
     pub(super) fn is_behind(&self) -> bool {
         is_behind(&self.disk).expect("names can be listed")
+    }
+
+    /// Returns true if the directory may lack changes that it once had on disk.
+    pub(super) fn is_restored(&self) -> bool {
+        is_restored(&self.disk).expect("names can be listed")
     }
 
     /// Returns the frames that a crash may lose whatever the server does. A power cut loses the unsynced ones. A kill

@@ -56,7 +56,7 @@ impl Cluster {
     }
 
     /// Restarts a site from its backup. If there is none, takes one instead.
-    pub(super) fn restore(&mut self, at: usize, downtime: u64) {
+    pub(crate) fn restore(&mut self, at: usize, downtime: u64) {
         match self.nemesis.backups.get(&at) {
             Some(backup) => self.replace_directory(at, backup.copy(), downtime),
             None => self.back_up(at),
@@ -138,10 +138,7 @@ impl Cluster {
         self.nemesis.has_merged = true;
         self.count_event("merged snapshots");
         let may_drop_wal = self.profile.disk.is_some() || self.profile.has_any(&[Fault::Schism]);
-        let have_lost_tails = self
-            .machine_of(peer)
-            .is_some_and(|other| self.has_lost_tail(at, other) && self.has_lost_tail(other, at));
-        if !self.profile.loses_directories() && !may_drop_wal && !have_lost_tails {
+        if !self.profile.loses_directories() && !may_drop_wal {
             self.fail(format!("s{at} merges snapshots although no WAL was lost"));
         }
     }

@@ -254,9 +254,6 @@ impl Cluster {
         self.nemesis.stops.remove(&at);
         self.machines[at].has_power = !loses_power;
         self.excuse_unsynced_writes(at, loses_power);
-        if loses_power {
-            self.record_unsynced(at);
-        }
         self.end_process(at);
 
         if loses_power {

@@ -284,6 +284,9 @@ impl Cluster {
                 .rng
                 .choice(counter.resets(self.timing.removal))
                 .expect("there are resets");
+            if self.refuses(at, &reset) {
+                return;
+            }
             self.record_reset(at, counter);
             (reset, Effect::Remove(shown))
         } else {
@@ -555,6 +558,10 @@ impl Cluster {
     }
 
     fn flush_counters(&mut self, at: usize) {
+        if self.refuses(at, "FLUSHALL") {
+            return;
+        }
+
         let mut effects = Vec::new();
         for counter in self.counts.counters.clone() {
             let shown = self.read_counter(at, counter, false);

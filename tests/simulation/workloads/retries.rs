@@ -60,8 +60,11 @@ impl Cluster {
 
         if self.rng.u8(..20) == 0 {
             let key = key(self.rng.usize(..COUNTERS.len()), event / ROUND);
-            self.excuse_events(at, Some(key.as_bytes()));
             let command = format!("{} {key}", self.timing.removal);
+            if self.refuses(at, &command) {
+                return;
+            }
+            self.excuse_events(at, Some(key.as_bytes()));
             self.call(at, &command);
             self.trace(|| format!("s{at}: {command}"));
         } else {

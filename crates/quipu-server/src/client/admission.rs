@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quipu_site::{Placement, Publication, Site};
-use quipu_store::{CommandSpec, flag};
+use quipu_store::{CommandSpec, Routing, flag};
 use tokio::time::sleep;
 
 use super::commands::Result;
@@ -157,7 +157,29 @@ fn check_availability(
     {
         shard.check_call(command, args)?;
     }
+    if command.writes && (shard.host.site().is_restored() || command.routing == Routing::All) {
+        check_removal(server, shard, session, call)?;
+    }
     Ok(())
+}
+
+/// Fails if a restored site would remove data. A forwarded command runs on the data of its home, and `EXEC` checks a
+/// transaction.
+#[cold]
+fn check_removal(
+    server: &Server,
+    shard: &Shard,
+    session: &Session,
+    Routed { command, args, .. }: Routed<'_>,
+) -> Result<(), Unavailable> {
+    if session.has_destination() || session.transaction().is_open() {
+        return Ok(());
+    }
+    if command.routing == Routing::All {
+        let mut shards = server.shards.iter();
+        return shards.try_for_each(|shard| shard.check_removal(command, args));
+    }
+    shard.check_removal(command, args)
 }
 
 /// Returns true if a witness accepts a command: one about the connection or the server, or one of Sentinel clients.

@@ -82,6 +82,7 @@ pub(crate) fn open(
         lock,
         has_open_metrics,
         is_behind,
+        is_restored,
         notes: recovery_notes,
     } = recover(config, &directory, fastrand::u64(..), on_read)?;
 
@@ -127,6 +128,9 @@ pub(crate) fn open(
         mark_behind(&Directory(directory.clone()), false).map_err(failed)?;
     } else if is_behind {
         site.mark_behind();
+    }
+    if is_restored {
+        site.mark_restored();
     }
 
     site.set_time(clock::now());

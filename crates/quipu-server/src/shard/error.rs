@@ -19,6 +19,9 @@ pub(crate) enum Unavailable {
         "LOADING this site decides nothing, because its peers belong to another cluster: `quipu doctor` shows the cure"
     )]
     Outnumbered,
+    /// Only commands that remove or overwrite data fail.
+    #[error("{}", quipu_site::RESTORED)]
+    Restored,
     /// Only commands that need more memory fail.
     #[error("OOM command not allowed when used memory > 'maxmemory'.")]
     OutOfMemory,

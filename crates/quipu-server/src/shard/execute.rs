@@ -245,6 +245,19 @@ impl Shard {
         self.check_available(command.writes && !only_reads, command.grows && !only_reads)
     }
 
+    /// Fails if a call would remove or overwrite data at a restored site. `args` begin with its name.
+    #[inline]
+    pub(crate) fn check_removal(
+        &self,
+        command: &CommandSpec,
+        args: &[&[u8]],
+    ) -> Result<(), Unavailable> {
+        if self.host.site().refuses_removal(command, &args[1..]) {
+            return Err(Unavailable::Restored);
+        }
+        Ok(())
+    }
+
     /// Returns the reason why a command is refused. Returns `Ok` if the disk has recovered since the caller's check.
     #[cold]
     fn explain_unavailability(&self, rejection: Option<Rejection>) -> Result<(), Unavailable> {

@@ -70,6 +70,9 @@ pub(crate) fn check_ready(server: &Server, needs_home: bool) -> Result<(), NotRe
     if serving().any(Shard::is_disk_full) {
         return Err(Unavailable::DiskFull.into());
     }
+    if serving().any(|shard| shard.host.site().is_restored()) {
+        return Err(Unavailable::Restored.into());
+    }
     if let Some(name) = serving().find_map(|shard| shard.lag.site_ahead()) {
         return Err(NotReady::BehindSite(name));
     }

@@ -112,6 +112,8 @@ struct DiskState {
     status: Mutex<DiskStatus>,
     /// True from [`Disk::request_sync`] until the thread begins that sync.
     has_sync_request: AtomicBool,
+    /// True if other sites wait for a sync, before they free memory.
+    is_sync_overdue: AtomicBool,
     /// True while the status has an error. Every write command checks this, so it takes no lock.
     has_error: AtomicBool,
     /// The number of the WAL thread's unfinished jobs, plus the running syncs, including the compactor's. The main
@@ -201,6 +203,7 @@ impl Disk {
             memory: AtomicU64::default(),
             status: Mutex::default(),
             has_sync_request: AtomicBool::default(),
+            is_sync_overdue: AtomicBool::default(),
             has_error: AtomicBool::default(),
             busy_count: AtomicU64::default(),
             writer: Mutex::new(writer),
@@ -252,6 +255,11 @@ impl Disk {
         if !is_written {
             self.send(DiskJob::Append(std::mem::take(records), is_urgent));
         }
+    }
+
+    /// Asks the WAL thread to begin a sync soon, beside which it keeps writing.
+    pub(crate) fn request_background_sync(&self) {
+        self.state.is_sync_overdue.store(true, Ordering::Relaxed);
     }
 
     /// Asks the WAL thread to sync everything, regardless of the configuration. Does not wait. An earlier request that
@@ -490,13 +498,16 @@ impl WalThread {
             self.state.progress.send_modify(|_| {});
         }
 
+        // The request is repeated until the host has seen the result of a sync.
+        let is_overdue =
+            self.state.is_sync_overdue.swap(false, Ordering::Relaxed) && since >= SYNC_INTERVAL;
         match self.fsync {
             _ if is_requested => self.retry(Self::sync),
             Fsync::Always if unsynced > 0 && (self.is_urgent || since >= POLL_INTERVAL) => {
                 self.retry(Self::sync);
             }
             Fsync::Everysec if unsynced > 0 && since >= SYNC_INTERVAL => self.sync_in_background(),
-            _ if unsynced >= SYNC_AFTER => self.sync_in_background(),
+            _ if unsynced >= SYNC_AFTER || is_overdue => self.sync_in_background(),
             // The buffer still has the size of the last burst of writes.
             _ if unsynced == 0 && since >= IDLE_AFTER => {
                 self.state.with_writer(WalWriter::release_memory);

@@ -47,6 +47,8 @@ pub(crate) struct Recovered {
     pub(crate) has_open_metrics: bool,
     /// True if other sites may have changes of this one that the directory lacks.
     pub(crate) is_behind: bool,
+    /// True if the directory may lack changes that it once had on disk.
+    pub(crate) is_restored: bool,
     /// Messages about the recovery, for the operator.
     pub(crate) notes: Vec<String>,
 }
@@ -116,7 +118,8 @@ pub(crate) fn recover(
     };
 
     let new = content.directory_number();
-    match identify(&writer, snapshot, new, config) {
+    let marked = data_dir::mark_if_copied(&files, &content);
+    match marked.and_then(|()| identify(&writer, snapshot, new, config)) {
         Ok(numbers) => content.set_directory_numbers(numbers),
         // Without a directory id, the site cannot add to any bounded counter.
         Err(error) if is_disk_full(&error) => content.set_directory_numbers(Vec::new()),
@@ -134,6 +137,9 @@ pub(crate) fn recover(
     let is_behind = is_torn
         || content.directory_number() == 0
         || data_dir::is_behind(&files).map_err(unusable(dir))?;
+    // A full disk may have prevented the mark.
+    let is_restored = data_dir::is_restored(&files).map_err(unusable(dir))?
+        || content.has_cluster() && !data_dir::is_original(&files).map_err(unusable(dir))?;
     let end = writer.end();
     let disk = Disk::start(writer, snapshot, config, write_error);
     let wal = FileWal::new(files, WalOffset(end), disk);
@@ -145,6 +151,7 @@ pub(crate) fn recover(
         lock,
         has_open_metrics,
         is_behind,
+        is_restored,
         notes,
     })
 }

@@ -333,6 +333,10 @@ impl quipu_site::Disk for FileWal {
         self.disk.request_sync();
     }
 
+    fn request_background_sync(&mut self) {
+        self.disk.request_background_sync();
+    }
+
     fn sync_blocking(&mut self) {
         self.disk.wait_for_sync(SYNC_TIMEOUT);
     }

@@ -8,13 +8,17 @@
 //!
 //! The marker file `behind` means that other sites may have changes of this site that the directory lacks. It is
 //! empty, so it can be created on a full disk. It stays until the site has caught up, also across starts.
+//!
+//! The marker file `restored` stays as long. It means that the directory may lack changes that it once had on disk.
 
 use std::io;
 
 use super::{File, Files, read_all, replace_with};
+use crate::site::Opened;
 
 pub(super) const NAME: &str = "identity";
 const BEHIND: &str = "behind";
+const RESTORED: &str = "restored";
 
 /// The ids of a directory.
 #[derive(Default)]
@@ -73,6 +77,7 @@ pub fn forget_original(files: &impl Files) -> io::Result<()> {
 pub fn renumber(files: &impl Files, new: u64) -> io::Result<Vec<u64>> {
     let (mut identity, _) = read(&files.open(NAME)?)?;
     mark_behind(files, true)?;
+    mark_restored(files, true)?;
     if !identity.own.contains(&new) {
         identity.own.insert(0, new);
     }
@@ -96,10 +101,11 @@ pub fn is_original(files: &impl Files) -> io::Result<bool> {
     }
 }
 
-/// Gives the ids and the mark `behind` of a directory to one that takes over some of its keys. The heir of a copy is a
+/// Gives the ids and the marks of a directory to one that takes over some of its keys. The heir of a copy is a
 /// copy too.
 pub(super) fn inherit<F: Files>(from: &F, to: &F) -> io::Result<()> {
     mark_behind(to, is_behind(from)?)?;
+    mark_restored(to, is_restored(from)?)?;
     let file = match from.open(NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         file => file?,
@@ -118,16 +124,45 @@ pub(super) fn discard(files: &impl Files) -> io::Result<()> {
 
 /// Returns true if the directory is marked as behind.
 pub fn is_behind(files: &impl Files) -> io::Result<bool> {
-    Ok(files.list()?.iter().any(|name| name == BEHIND))
+    has_marker(files, BEHIND)
 }
 
-/// Creates the marker file `behind` durably, or removes it if `behind` is false.
+/// Creates the marker file `behind` durably. If `behind` is false, it removes both marker files.
 pub fn mark_behind(files: &impl Files, behind: bool) -> io::Result<()> {
-    match (is_behind(files)?, behind) {
-        (true, false) => files.remove(BEHIND),
+    if !behind {
+        mark_restored(files, false)?;
+    }
+    set_marker(files, BEHIND, behind)
+}
+
+/// Returns true if the directory is marked as restored.
+pub fn is_restored(files: &impl Files) -> io::Result<bool> {
+    has_marker(files, RESTORED)
+}
+
+/// Marks a directory as restored if it has data, but no id of its own. Call it before [`identify`].
+pub fn mark_if_copied(files: &impl Files, content: &Opened) -> io::Result<()> {
+    if content.has_cluster() && !is_original(files)? {
+        mark_restored(files, true)?;
+    }
+    Ok(())
+}
+
+pub(super) fn mark_restored(files: &impl Files, restored: bool) -> io::Result<()> {
+    set_marker(files, RESTORED, restored)
+}
+
+fn has_marker(files: &impl Files, name: &str) -> io::Result<bool> {
+    Ok(files.list()?.iter().any(|file| file == name))
+}
+
+/// Creates a marker file durably, or removes it.
+fn set_marker(files: &impl Files, name: &str, is_set: bool) -> io::Result<()> {
+    match (has_marker(files, name)?, is_set) {
+        (true, false) => files.remove(name),
         (false, false) => Ok(()),
         (true, true) => files.sync(),
-        (false, true) => files.create(BEHIND).and_then(|_| files.sync()),
+        (false, true) => files.create(name).and_then(|_| files.sync()),
     }
 }
 

@@ -111,7 +111,7 @@ impl<F: Files> Restore<F> {
 
     /// Returns false if the site had not received the data of its cluster yet.
     pub fn has_cluster(&self) -> bool {
-        members::cluster(self.store()) != 0
+        self.found.content.has_cluster()
     }
 
     /// Returns true if the cluster has a member with another name than the site will have.
@@ -177,6 +177,11 @@ impl<F: Files> Restore<F> {
         // The mark also tells the next start that fencing tokens may have been issued which the directory lacks.
         if self.found.is_torn || plan.is_new_cluster {
             identity::mark_behind(files, true)?;
+        }
+
+        let is_copy = was_copy && !plan.has_moved || matches!(plan.site, RestoredSite::New(_));
+        if is_copy || plan.is_new_cluster {
+            identity::mark_restored(files, !plan.is_new_cluster)?;
         }
 
         self.found.content.store.set_time(now);

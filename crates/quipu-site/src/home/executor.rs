@@ -22,7 +22,7 @@ use super::routing::{CommandCall, SEVERAL};
 use super::script_reads::ReadList;
 use super::watch::is_digest;
 use crate::protocol::{Effect, Publication, Task, arg_slices, begins_batch, is_list_reads};
-use crate::replica::{Rejection, Replica};
+use crate::replica::{RESTORED, Rejection, Replica};
 use crate::replication::Peers;
 
 const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory' of the home.";
@@ -494,6 +494,14 @@ impl Caller for TaskCaller<'_> {
             Ok(database) => database,
             Err(error) => return out.error(error.as_str()),
         };
+
+        // A restored site waits before it decides, except about keys without a home.
+        if self.scope.replica.is_restored()
+            && self.readiness.is_behind()
+            && command.may_replace_data(self.scope.store, &args[1..])
+        {
+            return out.error(RESTORED);
+        }
 
         self.has_written |= command.writes;
         let call = CommandCall {

@@ -45,6 +45,8 @@ pub(crate) struct Readiness {
     is_behind: bool,
     /// True if an operator has decided not to wait for sites without a link.
     is_forced: bool,
+    /// True once such a decision has ended the wait of a site that was behind.
+    has_been_forced: bool,
     /// The time of the first tick.
     first_tick: Option<MonotonicTime>,
     /// The incarnation of each site that has reported, and the changes that this site must get from it.
@@ -227,6 +229,7 @@ impl Readiness {
         self.has_started |= is_ready || is_only_absent || waited >= MAX_START_DELAY;
 
         if is_ready {
+            self.has_been_forced |= self.is_behind && self.is_forced;
             self.is_ready = true;
             self.is_behind = false;
             self.is_forced = false;
@@ -336,6 +339,10 @@ impl Readiness {
 
     pub(crate) const fn is_behind(&self) -> bool {
         self.is_behind
+    }
+
+    pub(crate) const fn has_been_forced(&self) -> bool {
+        self.has_been_forced
     }
 
     /// Returns true if the site can decide now about the keys whose home it is, and about keys without a home.

@@ -48,7 +48,9 @@ impl<D: Disk, C> Host<D, C> {
         self.behind_mark = match self.behind_mark {
             BehindMark::Set if has_error => BehindMark::Set,
             _ if has_error && has_others && wal.mark_behind(true).is_ok() => BehindMark::Set,
-            BehindMark::Inherited | BehindMark::Set if !has_error && !site.is_behind() => {
+            BehindMark::Inherited | BehindMark::Set
+                if !has_error && !site.is_behind() && !site.is_restored() =>
+            {
                 wal.request_sync();
                 BehindMark::Until(wal.end())
             }

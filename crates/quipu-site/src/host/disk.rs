@@ -63,6 +63,11 @@ pub trait Disk: Wal {
     /// Begins to sync everything that [`Disk::write`] has received, whatever the durability.
     fn request_sync(&mut self);
 
+    /// Like [`Disk::request_sync`], for a sync that nobody waits for. It must not delay writes.
+    fn request_background_sync(&mut self) {
+        self.request_sync();
+    }
+
     /// Syncs like [`Disk::request_sync`], and blocks until that is done or has timed out.
     fn sync_blocking(&mut self);
 

@@ -133,6 +133,24 @@ fn actions(host: &mut TestHost) -> Vec<Action<&'static str>> {
     std::iter::from_fn(|| host.next_action()).collect()
 }
 
+/// Otherwise no site could free metadata with `--fsync no`.
+#[test]
+fn a_site_with_peers_syncs_every_few_seconds() {
+    let syncs_within = |has_peer, millis: u64| {
+        let mut host = host();
+        if has_peer {
+            let tokyo = Site::open(store("tokyo", 1).into(), Settings::new("tokyo"), 7);
+            assert_eq!(host.site.link(&tokyo.hello(0, Vec::new())), Ok(true));
+        }
+        tick_with_free(&mut host, 100, 100);
+        host.wal.has_sync_request = false;
+        tick_with_free(&mut host, 100, 100 + millis);
+        host.wal.has_sync_request
+    };
+    assert!(syncs_within(true, 2000));
+    assert!(!syncs_within(true, 1500) && !syncs_within(false, 60_000));
+}
+
 #[test]
 fn notifications_of_a_commit_precede_its_replies() {
     let mut host = host();

@@ -38,6 +38,12 @@ impl<D: Disk, C> Host<D, C> {
         self.step(Input::Tick, cx);
         self.commit(cx);
 
+        // No site frees metadata before this one has synced.
+        let is_overdue = self.site.replica.on_disk().is_overdue(cx.now.monotonic);
+        if is_overdue && self.site.peers().next().is_some() {
+            self.wal.request_background_sync();
+        }
+
         self.update_behind_mark();
         self.absences.update(&mut self.site, &mut self.wal);
         self.free_frames();

@@ -30,8 +30,14 @@ pub(super) fn fold(
         return;
     }
     let linked: Vec<_> = peers.linked_names().collect();
-    let members = progress(others, peers, cx.store);
-    let present = progress(&linked, peers, cx.store);
+    let members = CommonProgress {
+        version: peers.known_by_all(others, cx.store),
+        time: common_time(others, peers, cx.store),
+    };
+    let present = CommonProgress {
+        version: peers.confirmed_by_all(&linked, cx.store),
+        time: common_time(&linked, peers, cx.store),
+    };
     let preceding = shared_log.map(SharedLog::preceding_joins);
 
     let conflicts = fold_edits(cx.store, others, &members, &present, preceding.as_ref());
@@ -67,16 +73,12 @@ pub(super) fn fold_read_only(members: &[NodeName], asked: &mut MonotonicTime, cx
     }
 }
 
-/// Returns the changes that all these sites have, and the time that all their clocks have reached.
-fn progress(sites: &[NodeName], peers: &Peers, store: &Store) -> CommonProgress {
+/// Returns the time that the clocks of all these sites have reached.
+fn common_time(sites: &[NodeName], peers: &Peers, store: &Store) -> u64 {
     let clocks = sites
         .iter()
         .map(|name| peers.get(*name).map_or(0, Peer::time));
-    let time = clocks
+    clocks
         .chain(RaftGroupReport::of(store).map(|report| report.time))
-        .fold(store.now(), u64::min);
-    CommonProgress {
-        version: peers.known_by_all(sites, store),
-        time,
-    }
+        .fold(store.now(), u64::min)
 }

@@ -4,6 +4,7 @@
 //! values of patches that could not be applied, `edits.rs` folds the edits of strings, and `retention.rs` trims the WAL.
 //! `lost_stock.rs` counts the units of stocks that nobody can sell, and `reclaim.rs` takes them over.
 //! `standings.rs` expels the sites that were forgotten long ago. `unlinks.rs` has the work around an `UNLINK`.
+//! `restore.rs` decides when a restored site has caught up.
 //!
 //! A parameter `others` lists the other members. A site's clock is *unverified* after a start or a long pause, while
 //! the site waits for the time of a peer.
@@ -13,6 +14,7 @@ pub(crate) mod expiry;
 mod lost_stock;
 mod membership;
 mod reclaim;
+pub(crate) mod restore;
 mod retention;
 mod standings;
 pub(crate) mod unlinks;
@@ -33,8 +35,8 @@ pub use retention::WalRetention;
 pub(crate) use standings::Standings;
 pub(crate) use values::ValueRequests;
 
-/// Drops the store's metadata that is causally stable, such as tombstones. Also determines whether a `FLUSHALL` can be
-/// one change, and collects the recently read keys for the peers.
+/// Drops the metadata of the changes that all members have on disk, such as tombstones. Also determines whether a
+/// `FLUSHALL` can be one change, and collects the recently read keys for the peers.
 ///
 /// It can make changes: it folds increments, edits and HLLs, and replicates the whole of a state in which sites may differ
 /// because several clients have written to it under the same replica id.
@@ -69,7 +71,15 @@ pub(crate) fn collect_garbage(
     // A new site can write before this site knows it as a member. With a shared log, it can join without any link.
     let writers: Vec<_> = peers.with_recently_linked(others, cx.store.now()).collect();
     cx.store.expect_others(shared_log.is_some());
-    cx.store.update_stable(&writers);
+    cx.store.update_stable_within(&writers, |former| {
+        // The shared log can also have frames that an earlier start of this site has lost.
+        let limits = [
+            peers.on_all_disks(&writers, former),
+            shared_log.map(SharedLog::preceding_joins),
+        ];
+        let limits = limits.into_iter().flatten();
+        limits.reduce(|common, limit| common.intersection(&limit))
+    });
     if cx.store.keys.has_ids() && !cx.replica.clock().is_unverified() {
         cx.store
             .forget_ids(others, &peers.known_by_all(others, cx.store));

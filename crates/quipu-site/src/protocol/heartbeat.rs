@@ -73,3 +73,14 @@ pub(crate) enum CatchUp {
     Frames,
     Snapshot,
 }
+
+/// The changes that a site has on disk. A heartbeat confirms them sooner, but a power cut can take that back.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct DiskReport {
+    /// The incarnation that the sender writes as.
+    pub(crate) incarnation: ReplicaId,
+    /// The entries that have grown since the previous report on this link, without those that a baseline implies.
+    pub(crate) entries: Vec<(ReplicaId, u64)>,
+    /// True if the sender was restored, and has not caught up yet.
+    pub(crate) is_restored: bool,
+}

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::{ByteBuf, Bytes};
 
 use super::event::Reason;
-use super::heartbeat::DeltaHeartbeat;
+use super::heartbeat::{DeltaHeartbeat, DiskReport};
 use super::inquiry::{Inquiry, InquiryAnswer};
 use super::offset::WalOffset;
 use super::raft::RaftMessage;
@@ -163,6 +163,8 @@ pub enum Message<'a> {
     InquiryAnswer(InquiryAnswer),
     /// The format that the sender writes. Only release 0.1.6 has sent it, to its witnesses.
     Format(u8),
+    /// The changes that the sender has on disk. Since format 11.
+    OnDisk(DiskReport),
 }
 
 /// A numbered message for the leader. Unlike a link, the route to the leader can lose messages without ending.
@@ -217,8 +219,8 @@ impl Class {
     /// Returns the class of an encoded message. Its first byte is the index of its variant in [`Message`].
     pub const fn of(message: &[u8]) -> Self {
         match message {
-            // `Clock`, `Diverged`, `Raft` and `DeltaHeartbeat`.
-            [15 | 16 | 22 | 27, ..] => Self::Heartbeat,
+            // `Clock`, `Diverged`, `Raft`, `DeltaHeartbeat` and `OnDisk`.
+            [15 | 16 | 22 | 27 | 33, ..] => Self::Heartbeat,
             // `Frame`, the three messages of a snapshot, `Entries` and `SnapshotPart`.
             [1..=4 | 23 | 28, ..] => Self::Data,
             // `Published` and `ShardPublished`.

@@ -20,8 +20,8 @@ pub use event::{
     CLOCKS_DIFFER, Effect, EngineReply, EngineRequest, IN_SYNC, Input, MERGING, Outcome, Reason,
     SnapshotStep, StoredMessage,
 };
-pub use heartbeat::DeltaHeartbeat;
 pub(crate) use heartbeat::{Base, CatchUp, LinkStatus};
+pub use heartbeat::{DeltaHeartbeat, DiskReport};
 pub(crate) use inquiry::Intent;
 pub use inquiry::{Inquiry, InquiryAnswer};
 pub use message::{Class, Divergence, Envelope, Hello, Message, Role};

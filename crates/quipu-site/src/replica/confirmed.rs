@@ -1,4 +1,4 @@
-//! The version that a site acknowledges in its heartbeats. Peers trim their WALs up to it, and `WAIT` relies on it.
+//! The version that a site acknowledges in its heartbeats. `WAIT` relies on it.
 
 use quipu_crdt::Lattice;
 use quipu_store::{Store, Version};

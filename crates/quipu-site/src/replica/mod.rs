@@ -2,6 +2,7 @@
 //!
 //! - `causal_buffer.rs`: frames that came too early. `members.rs`: the cluster's number and its sites.
 //! - `confirmed.rs`: the version that heartbeats confirm. `holdback.rs`: own frames that await the disk.
+//! - `on_disk.rs`: the version that survives a power cut.
 //! - `time.rs`: the site's clock, and its effects on the store. `configured_modes.rs`: the modes of its settings.
 //! - `crash_loop.rs`: a site that starts too often. `admission.rs`: one that was forgotten too long ago.
 //! - `foreign_peers.rs`: listed peers that belong to another cluster.
@@ -20,6 +21,7 @@ mod foreign_peers;
 mod holdback;
 pub(crate) mod legacy;
 pub(crate) mod members;
+mod on_disk;
 mod time;
 mod unlink_search;
 
@@ -41,6 +43,7 @@ use confirmed::Confirmed;
 use crash_loop::CrashLoop;
 use foreign_peers::ForeignPeers;
 use holdback::Holdback;
+pub(crate) use on_disk::OnDisk;
 use unlink_search::UnlinkSearch;
 
 /// Minimum time between two requests for a snapshot because of a stuck frame, in milliseconds.
@@ -53,6 +56,11 @@ const SEARCH_STEPS_PER_CHUNK: usize = 8;
 pub const DISK_FULL: &str = "MISCONF the disk is full except for its reserve, so commands that add data are \
     refused: delete keys, free disk space, reconnect the sites or the shared log that lack its writes, or \
     remove a lost site with `quipu forget`; `quipu doctor` has details";
+
+/// The error reply of a [restored](crate::Site::mark_restored) site.
+pub const RESTORED: &str = "LOADING this site was restored or copied, so it removes and overwrites nothing until it \
+    has caught up with another member: wait for that, remove lost members with `quipu forget`, or restore it with \
+    --new-cluster";
 
 /// The reason for which a command is refused at this site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,12 +83,15 @@ pub(crate) struct Replica {
     rng: fastrand::Rng,
     clock: Clock,
     confirmed: Confirmed,
+    on_disk: OnDisk,
     holdback: Holdback,
     crash_loop: Option<CrashLoop>,
     buffer: CausalBuffer,
     unlink_search: UnlinkSearch,
     uses_shared_log: bool,
     is_read_only: bool,
+    /// True while the site may lack changes that it had once reported as on disk.
+    is_restored: bool,
     rejection: Option<Rejection>,
     is_disk_full: bool,
     lacks_memory: bool,
@@ -109,12 +120,14 @@ impl Replica {
             rng: fastrand::Rng::with_seed(seed),
             clock: Clock::default(),
             confirmed: Confirmed::new(store.version()),
+            on_disk: OnDisk::default(),
             holdback: Holdback::default(),
             crash_loop: CrashLoop::detect(store),
             buffer,
             unlink_search: UnlinkSearch::default(),
             uses_shared_log,
             is_read_only,
+            is_restored: false,
             rejection: None,
             is_disk_full: false,
             lacks_memory: false,
@@ -324,6 +337,19 @@ impl Replica {
         self.crash_loop
     }
 
+    pub(crate) const fn on_disk(&self) -> &OnDisk {
+        &self.on_disk
+    }
+
+    #[inline]
+    pub(crate) const fn is_restored(&self) -> bool {
+        self.is_restored
+    }
+
+    pub(crate) const fn set_restored(&mut self, is_restored: bool) {
+        self.is_restored = is_restored;
+    }
+
     pub(crate) const fn holdback(&self) -> &Holdback {
         &self.holdback
     }
@@ -383,6 +409,15 @@ impl Cx<'_> {
     /// Advances the version that heartbeats confirm, and returns it.
     pub(crate) fn advance_confirmed_version(&mut self) -> Version {
         self.replica.confirmed.advance(self.store, self.wal)
+    }
+
+    /// Commits, and advances the version that is on disk. A snapshot that is being loaded is not saved yet.
+    pub(crate) fn advance_on_disk(&mut self) {
+        self.commit();
+        if !self.replica.is_loading() {
+            let on_disk = &mut self.replica.on_disk;
+            on_disk.advance(self.store, self.wal, self.now.monotonic);
+        }
     }
 
     /// Draws a number from the site's seeded generator.
@@ -460,6 +495,7 @@ impl Cx<'_> {
         store.take_over_from(self.store);
         *self.store = store;
         self.replica.confirmed.restrict_to(self.store);
+        self.replica.on_disk = OnDisk::default();
         self.replica.buffer = buffer;
         self.replica.is_unloaded = false;
         self.replica.target = Some(target);

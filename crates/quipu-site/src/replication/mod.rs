@@ -7,6 +7,7 @@
 //! `intents.rs` announces departures and reclaims.
 
 mod audience;
+mod disk_reports;
 mod heartbeats;
 mod intents;
 mod peer;

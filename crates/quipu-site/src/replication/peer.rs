@@ -5,14 +5,15 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId};
-use quipu_store::{Frame, Store, Version};
+use quipu_store::{DISK_REPORTS, Frame, Store, Version};
 
+use super::disk_reports::DiskReports;
 use super::heartbeats::{Heartbeat, Heartbeats};
 use super::progress::{FrameProgress, Sender};
 use super::transfer::Transfer;
 use crate::protocol::{
-    CLOCKS_DIFFER, CatchUp, Effect, Hello, IN_SYNC, LinkStatus, MAX_CLOCK_SKEW, Message,
-    MonotonicTime, RESUME_TIMEOUT, Role, TransferId, TransferStatus, WalOffset,
+    CLOCKS_DIFFER, CatchUp, DiskReport, Effect, Hello, IN_SYNC, LinkStatus, MAX_CLOCK_SKEW,
+    Message, MonotonicTime, RESUME_TIMEOUT, Role, TransferId, TransferStatus, WalOffset,
 };
 use crate::replica::Cx;
 
@@ -43,11 +44,10 @@ pub struct Peer {
     progress: FrameProgress,
     /// The site has every frame before this position. A change emits [`Effect::Confirmed`].
     confirmed: WalOffset,
-    /// The first WAL position that may have to be reapplied after a `FLUSHALL` of the peer, because the peer may have
-    /// lacked that frame.
+    /// The first WAL position that the peer may lack after a power cut, or may have lacked at a `FLUSHALL`.
     needed: WalOffset,
     /// A version that the peer has reported, and its confirmed position at that time. `needed` advances to that
-    /// position once this site has that version, and with it any flush that the peer made before.
+    /// position once the peer has that version on disk, and this site has it too, with any flush that the peer made.
     reached: Option<(Version, WalOffset)>,
     /// This site's wall clock at the peer's latest heartbeat.
     last_seen: u64,
@@ -60,6 +60,9 @@ pub struct Peer {
     /// A later version with its time, which replaces the two above once its changes have arrived. While the peer keeps
     /// writing, each of its heartbeats is ahead of its frames.
     next_version: Option<(Version, u64)>,
+    disk_reports: DiskReports,
+    /// The part of `version` that both sites had on disk at the latest tick.
+    pub(super) durable: Version,
     /// The state of the link's heartbeats, while there is a link.
     pub(super) heartbeats: Option<Heartbeats>,
     /// True once a heartbeat has come over this link.
@@ -235,6 +238,7 @@ impl Peer {
         if !self.writes_as(hello.incarnation) {
             self.gap = None;
             self.transfer = None;
+            self.reached = None;
         }
 
         self.is_linked = true;
@@ -246,6 +250,7 @@ impl Peer {
         self.voter_directory = can_vote.then_some(hello.directory);
         self.arrived = MonotonicTime::ZERO;
         self.progress.rewind();
+        self.disk_reports.start_over();
 
         self.is_empty = hello.cluster == 0;
         self.is_catching_up = true;
@@ -329,7 +334,44 @@ impl Peer {
                 awaits_confirmation: self.confirmed < awaited,
             };
             heartbeats.send(name, status, self.status.awaits_confirmation, cx);
+            if self.newest_format >= DISK_REPORTS {
+                self.disk_reports.send(name, cx);
+            }
         }
+    }
+
+    pub(crate) fn record_on_disk(&mut self, report: &DiskReport) {
+        self.disk_reports.receive(report);
+    }
+
+    /// Returns true unless the site may be a restored one that has not caught up itself.
+    pub(crate) fn is_up_to_date(&self) -> bool {
+        self.newest_format < DISK_REPORTS || self.disk_reports.is_up_to_date(self.incarnation)
+    }
+
+    /// Returns the changes that the site has on disk. A site of release 0.1.7 reports none, so its heartbeats count.
+    fn on_disk(&mut self, store: &Store) -> Version {
+        if self.newest_format >= DISK_REPORTS {
+            self.disk_reports.version_of(self.incarnation, store)
+        } else {
+            self.reported().clone()
+        }
+    }
+
+    /// Recomputes the changes that both sites have on disk. `own` are those of this site.
+    pub(super) fn update_durable(&mut self, name: NodeName, store: &Store, own: &Version) {
+        let on_both_disks = own.intersection(&self.on_disk(store));
+        let has_restarted_unseen = || {
+            let mut unreported = store.version().newer_than(&self.version);
+            unreported.any(|(author, _)| author.node == name && !self.writes_as(author))
+        };
+
+        // A site that has started again may have been restored.
+        self.durable = if !self.is_linked && has_restarted_unseen() {
+            Version::default()
+        } else {
+            self.version.intersection(&on_both_disks)
+        };
     }
 
     /// Receives a heartbeat. `at_start` is the version that this site had at its start.
@@ -356,6 +398,7 @@ impl Peer {
             self.is_empty = false;
             self.is_catching_up = true;
             self.next_version = None;
+            self.reached = None;
             self.restart_gap();
         }
 
@@ -659,15 +702,16 @@ impl Peer {
 
     /// Advances and returns the first WAL position that must be kept for the site.
     pub(super) fn update_needed_offset(&mut self, store: &Store) -> WalOffset {
-        let (version, known) = self.reached.get_or_insert_with(|| {
+        let (version, known) = self.reached.take().unwrap_or_else(|| {
             (
                 self.progress.version().clone(),
                 self.progress.confirmed_offset(),
             )
         });
-        if store.knows(version) {
-            self.needed = *known;
-            self.reached = None;
+        if store.knows(&version) && self.on_disk(store).includes(&version) {
+            self.needed = known;
+        } else {
+            self.reached = Some((version, known));
         }
         self.needed_offset()
     }

@@ -49,8 +49,8 @@ pub(crate) struct Peers {
     /// The sites that should take over this site's homes and stocks, if they can.
     pub(crate) successors: Vec<NodeName>,
     all: BTreeMap<NodeName, Peer>,
-    /// The latest known versions of the sites that were forgotten here.
-    forgotten: BTreeMap<NodeName, Version>,
+    /// The sites that were forgotten here.
+    forgotten: BTreeMap<NodeName, ForgottenPeer>,
     /// This site's version at its start.
     at_start: Version,
     /// True once all members have that version, and the earlier incarnations are folded.
@@ -70,6 +70,13 @@ pub(crate) struct Peers {
     read_keys: (u64, Vec<u8>),
     /// The wall clock since which no leader of the elected home is known.
     vacant_since: Option<u64>,
+}
+
+/// The last that is known of a forgotten site.
+struct ForgottenPeer {
+    version: Version,
+    /// The changes that it had on disk, if it was linked since this site's start.
+    durable: Option<Version>,
 }
 
 impl Peers {
@@ -188,10 +195,13 @@ impl Peers {
         self.update(name, |peer| peer.unlink(time));
     }
 
-    /// Drops the state of a site that is no longer a member. Only its version is kept, for [`Self::versions`].
+    /// Drops the state of a site that is no longer a member. Only its versions are kept.
     pub(crate) fn forget(&mut self, name: NodeName) {
-        let version = self.all.remove(&name).map(|peer| peer.version);
-        self.forgotten.insert(name, version.unwrap_or_default());
+        let peer = self.all.remove(&name);
+        let (version, durable) = peer.map(|peer| (peer.version, peer.durable)).unzip();
+        let version = version.unwrap_or_default();
+        self.forgotten
+            .insert(name, ForgottenPeer { version, durable });
     }
 
     pub(crate) fn receive_heartbeat(
@@ -385,14 +395,14 @@ impl Peers {
         confirmed.min().unwrap_or(WalOffset::MAX)
     }
 
-    /// Lets the store fold the increments of this site's earlier incarnations, once all members have them. A site
+    /// Lets the store fold the increments of this site's earlier incarnations, once all members have them on disk. A site
     /// without peers never folds: it could be a copy of another such site, and both would fold the same increments.
     /// A forgotten site must have them too, because it could otherwise remove only some of the increments.
     pub(crate) fn fold_incarnations(&mut self, others: &[NodeName], store: &mut Store) {
         if !self.has_folded
             && !others.is_empty()
             && others.iter().all(|name| self.was_in_sync(*name))
-            && RaftGroupReport::version(store).is_none_or(|seen| seen.includes(&self.at_start))
+            && self.known_by_all(others, store).includes(&self.at_start)
         {
             let foldable = store.seen_by_former_members(others, &self.at_start);
             self.has_folded = foldable.includes(&self.at_start);
@@ -547,7 +557,7 @@ impl Peers {
         self.all
             .values()
             .map(|peer| &peer.version)
-            .chain(self.forgotten.values())
+            .chain(self.forgotten.values().map(|peer| &peer.version))
     }
 
     /// Like [`Self::versions`], without the sites that have handed everything over before their removal, or are expelled.
@@ -559,25 +569,62 @@ impl Peers {
             )
         };
         let known = self.all.iter().map(|(name, peer)| (name, &peer.version));
+        let forgotten = self.forgotten.iter();
         known
-            .chain(&self.forgotten)
+            .chain(forgotten.map(|(name, peer)| (name, &peer.version)))
             .filter(|(name, _)| self.is_linked(**name) || !is_gone(**name))
             .map(|(_, version)| version)
             .collect()
     }
 
-    /// Returns the latest version that a running incarnation has reported, of which all changes are known here.
-    pub(crate) fn version_of(&self, incarnation: ReplicaId) -> Option<&Version> {
-        let peer = self.get(incarnation.node)?;
-        peer.writes_as(incarnation).then_some(&peer.version)
+    /// Recomputes the changes that this site and each peer have on disk. Call it at each tick.
+    pub(crate) fn update_durable(&mut self, store: &Store, replica: &Replica) {
+        for (name, peer) in &mut self.all {
+            peer.update_durable(*name, store, replica.on_disk().version());
+        }
     }
 
-    /// Returns the changes that this site, all `others` and any elected home have seen.
+    /// Returns the changes that a running incarnation has on disk. This site has all that it had at that point.
+    pub(crate) fn version_of(&self, incarnation: ReplicaId) -> Option<&Version> {
+        let peer = self.get(incarnation.node)?;
+        peer.writes_as(incarnation).then_some(&peer.durable)
+    }
+
+    /// Returns the changes that this site, all `others` and any elected home have on disk. No later change can be
+    /// concurrent with these, so their metadata can go.
     pub(crate) fn known_by_all(&self, others: &[NodeName], store: &Store) -> Version {
+        self.common_version(others, store, |peer| &peer.durable)
+    }
+
+    /// Like [`Self::known_by_all`], with the changes that a power cut can still take back.
+    pub(crate) fn confirmed_by_all(&self, others: &[NodeName], store: &Store) -> Version {
+        self.common_version(others, store, Peer::version)
+    }
+
+    /// Returns the changes that all `others` and the known ones of the `former` members have on disk, or `None` if there
+    /// are no such sites.
+    pub(crate) fn on_all_disks(&self, others: &[NodeName], former: &[NodeName]) -> Option<Version> {
+        let durable = |name: &NodeName| match self.get(*name) {
+            Some(peer) => Some(peer.durable.clone()),
+            None => self.forgotten.get(name)?.durable.clone(),
+        };
+        let members = others.iter().map(|name| durable(name).unwrap_or_default());
+        members
+            .chain(former.iter().filter_map(durable))
+            .reduce(|common, version| common.intersection(&version))
+    }
+
+    fn common_version(
+        &self,
+        others: &[NodeName],
+        store: &Store,
+        version_of: fn(&Peer) -> &Version,
+    ) -> Version {
         let version = RaftGroupReport::version(store).unwrap_or_else(|| store.version());
         others.iter().fold(version, |common, name| {
-            self.get(*name)
-                .map_or_else(Version::default, |peer| common.intersection(&peer.version))
+            self.get(*name).map_or_else(Version::default, |peer| {
+                common.intersection(version_of(peer))
+            })
         })
     }
 }
@@ -621,6 +668,27 @@ mod tests {
                 })
                 .is_err()
         );
+    }
+
+    /// After a power cut, the peer would need these frames again.
+    #[test]
+    fn the_wal_is_kept_until_a_peer_has_it_on_disk() {
+        let mut paris = TestSite::new("paris");
+        let tokyo = paris.link_to("tokyo", 1);
+        paris.cx().commit();
+        let (version, end) = (paris.store.version(), paris.wal.end());
+        let needed = |paris: &mut TestSite| {
+            let site = &mut *paris.site;
+            site.peers.update_needed_offset(&[], &site.store)
+        };
+
+        let heartbeat = DeltaHeartbeat::of_version(tokyo, &version, 1, MonotonicTime::ZERO);
+        paris.receive("tokyo", &[Message::DeltaHeartbeat(heartbeat).encode()]);
+        assert_eq!(paris.peer(tokyo.node).unwrap().confirmed_offset(), end);
+        assert_eq!(needed(&mut paris), WalOffset::ZERO);
+
+        paris.receive_heartbeat(tokyo, &version, 1);
+        assert_eq!(needed(&mut paris), end);
     }
 
     /// A flush can arrive after a later heartbeat, and then needs the frames that its author lacked.

@@ -252,6 +252,11 @@ impl SharedLog {
         }
     }
 
+    /// Returns true if the log was read up to a change of this incarnation, with nothing left out.
+    pub(crate) fn has_read(&self, author: ReplicaId) -> bool {
+        self.content.seen().of(author) > 0 && !self.is_incomplete() && !self.has_gap()
+    }
+
     /// Returns true if the engine has removed messages that no snapshot covers.
     pub(crate) fn has_gap(&self) -> bool {
         self.loss.until() > self.covered()

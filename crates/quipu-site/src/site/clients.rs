@@ -467,6 +467,26 @@ impl Site {
         }
     }
 
+    /// Records that the data directory was restored or copied, or has lost synced records. Call it before the first tick.
+    /// The site then [refuses removals](Site::refuses_removal) until it has caught up, unless it is the only member.
+    pub fn mark_restored(&mut self) {
+        let has_others = !members::others(&self.store).is_empty();
+        self.replica
+            .set_restored(has_others && !self.is_read_replica());
+    }
+
+    /// Returns true from [`Site::mark_restored`] until the site has caught up.
+    #[inline]
+    pub const fn is_restored(&self) -> bool {
+        self.replica.is_restored()
+    }
+
+    /// Returns true if the runtime must not run a call here, but reply with [`RESTORED`](crate::RESTORED). `args` do not
+    /// include the name.
+    pub fn refuses_removal(&self, command: &CommandSpec, args: &[&[u8]]) -> bool {
+        self.is_restored() && command.may_replace_data(&self.store, args)
+    }
+
     /// Returns true from [`Site::mark_behind`] until the site has caught up.
     pub const fn is_behind(&self) -> bool {
         self.homes.readiness.is_behind()

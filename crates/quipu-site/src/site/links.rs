@@ -346,6 +346,7 @@ impl Site {
                 self.syncs.receive_answer(name, position);
                 cx.out.push(Effect::Confirmed);
             }
+            Message::OnDisk(report) => peers.update(name, |peer| peer.record_on_disk(&report)),
             Message::Inquiry(it) => peers.intents.answer(name, it, election.counts_on(name), cx),
             Message::InquiryAnswer(it) => peers.intents.receive_answer(name, it, cx.store)?,
             Message::Clock(reading) => self.receive_reading(name, reading),

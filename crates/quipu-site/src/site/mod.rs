@@ -33,7 +33,7 @@ use crate::election::{self, Election};
 use crate::home::Homes;
 use crate::home::readiness::Sources;
 use crate::maintenance::{
-    self, Membership, Standings, ValueRequests, WalRetention, expiry, unlinks,
+    self, Membership, Standings, ValueRequests, WalRetention, expiry, restore, unlinks,
 };
 use crate::protocol::{Effect, EngineReply, Input, Now, Reading, WalOffset, WallTime};
 use crate::replica::{CausalBuffer, Cx, Replica, legacy, members};
@@ -93,6 +93,11 @@ impl Opened {
     /// Returns the directory id, or 0 if the directory has none. A new store has a random id.
     pub fn directory_number(&self) -> u64 {
         self.store.directories.own()
+    }
+
+    /// Returns false if the site has not received the data of a cluster yet.
+    pub fn has_cluster(&self) -> bool {
+        members::cluster(&self.store) != 0
     }
 
     /// Sets the directory ids that [`identify`](crate::data_dir::identify) has returned.
@@ -578,7 +583,8 @@ impl Site {
         self.replica.count_foreign_peers(&self.store);
 
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
-        cx.commit();
+        cx.advance_on_disk();
+        self.peers.update_durable(cx.store, cx.replica);
         cx.apply_stuck_flushes_at_start();
         unlinks::step(&self.peers, cx);
         self.snapshots.save_if_due(&mut self.peers, cx);
@@ -717,6 +723,11 @@ impl Site {
         }
         let follows_log = shared_log.is_none() || is_shared_log_open;
         self.standings.tick(others, follows_log, peers, cx);
+
+        restore::tick(others, peers, shared_log.as_ref(), cx);
+        if homes.readiness.has_been_forced() {
+            cx.replica.set_restored(false);
+        }
 
         let sources = Sources {
             replica: cx.replica,

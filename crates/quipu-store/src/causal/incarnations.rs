@@ -147,6 +147,8 @@ pub(crate) struct History {
 pub(crate) struct Stable {
     /// True if there are no other sites.
     is_alone: bool,
+    /// True if every change is stable, also a later one.
+    is_all: bool,
     /// The number of the latest stable change of each incarnation, by index.
     row: Vec<u64>,
     /// A generation counter, incremented whenever `row` changes.
@@ -158,9 +160,14 @@ pub(crate) struct Stable {
 }
 
 impl Stable {
-    /// Returns true if every change is stable, because there are no other sites.
-    pub(crate) const fn is_all(&self) -> bool {
+    /// Returns true if there are no other sites.
+    pub(crate) const fn is_alone(&self) -> bool {
         self.is_alone
+    }
+
+    /// Returns true if every change is stable, because no concurrent one can arrive.
+    pub(crate) const fn is_all(&self) -> bool {
+        self.is_all
     }
 
     /// Returns the generation, which changes whenever the set of stable changes does.
@@ -170,7 +177,7 @@ impl Stable {
 
     /// Returns true if the change is stable.
     pub(crate) fn has(&self, dot: Dot) -> bool {
-        self.is_alone
+        self.is_all
             || self
                 .row
                 .get(usize::from(dot.incarnation()))
@@ -536,13 +543,14 @@ impl History {
     ///
     /// The other sites are the members `others`, and the `former` ones that may return. `predecessors` has the latest
     /// incarnations of those whose names are in use again. A change is not stable until every site's clock has reached
-    /// its time, because a site could still set an expiry that hides part of it.
+    /// its time, because a site could still set an expiry that hides part of it. No change beyond `limit` is stable.
     pub(crate) fn update_stable(
         &mut self,
         me: Incarnation,
         others: &[NodeName],
         former: &[NodeName],
         predecessors: &[Incarnation],
+        limit: Option<&Version>,
         now: u64,
     ) {
         // Group the incarnations of the other sites by site.
@@ -583,7 +591,10 @@ impl History {
         };
         let last_stable = |incarnation: Incarnation| {
             let seen_by_all = min_over_sites(&|by| seen(by, incarnation));
-            seen_by_all.min(self.times.last_before(incarnation, time))
+            let allowed = limit.map_or(u64::MAX, |limit| limit.of(self.id(incarnation)));
+            seen_by_all
+                .min(allowed)
+                .min(self.times.last_before(incarnation, time))
         };
         let row: Vec<u64> = (0..)
             .zip(&self.ids)
@@ -594,6 +605,7 @@ impl History {
         let is_alone = sites.is_empty() && predecessors.is_empty();
         self.stable = Stable {
             is_alone,
+            is_all: is_alone && limit.is_none(),
             row,
             number,
             time: now,

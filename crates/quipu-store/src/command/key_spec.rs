@@ -28,7 +28,7 @@ const READ_ONLY: Access = 1;
 const READ_WRITE: Access = 1 << 1;
 const OVERWRITE: Access = 1 << 2;
 const REMOVE: Access = 1 << 3;
-const UPDATE: Access = 1 << 5;
+pub(super) const UPDATE: Access = 1 << 5;
 const INSERT: Access = 1 << 6;
 pub(super) const DELETE: Access = 1 << 7;
 

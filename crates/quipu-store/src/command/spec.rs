@@ -67,6 +67,8 @@ pub struct CommandSpec {
     pub(super) restriction: Option<Restriction>,
     /// Returns true if a call removes content at a given time, although its key specifications do not say so.
     pub(super) removes: Option<fn(u64, Args<'_>) -> bool>,
+    /// Returns true if a call replaces nothing, although its key specifications say that it updates.
+    pub(super) keeps_data: Option<ArgsPredicate>,
     /// Returns true if a call of a writing command only reads.
     only_reads: Option<ArgsPredicate>,
     /// Returns true if a call may return the only copy of a value.
@@ -178,6 +180,7 @@ impl CommandSpec {
             home_from: 0,
             restriction: None,
             removes: None,
+            keeps_data: None,
             only_reads: None,
             hands_out: None,
             undo: None,
@@ -313,6 +316,19 @@ impl CommandSpec {
     pub const fn removes_if(self, test: fn(u64, Args<'_>) -> bool) -> Self {
         Self {
             removes: Some(test),
+            ..self
+        }
+    }
+
+    /// Marks an update that neither removes nor overwrites content, such as an increment.
+    pub const fn keeps_data(self) -> Self {
+        self.keeps_data_if(|_| true)
+    }
+
+    /// Marks an update of which some calls [keep all data](Self::keeps_data).
+    pub const fn keeps_data_if(self, test: ArgsPredicate) -> Self {
+        Self {
+            keeps_data: Some(test),
             ..self
         }
     }

@@ -124,17 +124,17 @@ const STRINGS: &[(Spec, Handler)] = &[
     (Spec::new("getrange", 4, READ).key(1, READS).doc("key start end", "Reads part of a string"), OnKeys(string::getrange)),
     (Spec::new("substr", 4, READ).key(1, READS).doc("key start end", "Old name of GETRANGE"), OnKeys(string::getrange)),
     (Spec::new("setrange", 4, GROW).key(1, UPDATES).doc("key offset value", "Overwrites part of a string"), OnKeys(string::setrange)),
-    (Spec::new("incr", 2, GROW | QUICK).key(1, MODIFIES).doc("key", "Adds 1 to a counter"), OnKeys(counter::incr)),
-    (Spec::new("decr", 2, GROW | QUICK).key(1, MODIFIES).doc("key", "Subtracts 1 from a counter"), OnKeys(counter::decr)),
-    (Spec::new("incrby", 3, GROW | QUICK).key(1, MODIFIES).doc("key n", "Adds to a counter"), OnKeys(counter::incrby)),
-    (Spec::new("decrby", 3, GROW | QUICK).key(1, MODIFIES).doc("key n", "Subtracts from a counter"), OnKeys(counter::decrby)),
-    (Spec::new("incrbyfloat", 3, GROW | QUICK).key(1, MODIFIES).doc("key n", "Adds a decimal to a counter"), OnKeys(counter::incrbyfloat)),
+    (Spec::new("incr", 2, GROW | QUICK).key(1, MODIFIES).keeps_data().doc("key", "Adds 1 to a counter"), OnKeys(counter::incr)),
+    (Spec::new("decr", 2, GROW | QUICK).key(1, MODIFIES).keeps_data().doc("key", "Subtracts 1 from a counter"), OnKeys(counter::decr)),
+    (Spec::new("incrby", 3, GROW | QUICK).key(1, MODIFIES).keeps_data().doc("key n", "Adds to a counter"), OnKeys(counter::incrby)),
+    (Spec::new("decrby", 3, GROW | QUICK).key(1, MODIFIES).keeps_data().doc("key n", "Subtracts from a counter"), OnKeys(counter::decrby)),
+    (Spec::new("incrbyfloat", 3, GROW | QUICK).key(1, MODIFIES).keeps_data().doc("key n", "Adds a decimal to a counter"), OnKeys(counter::incrbyfloat)),
     (Spec::new("lcs", -3, READ).keys(1, 2, 1, READS).doc("key key [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]", "Finds a common subsequence"), OnKeys(lcs::lcs)),
 ];
 
 #[rustfmt::skip]
 const BITMAPS: &[(Spec, Handler)] = &[
-    (Spec::new("setbit", 4, GROW).key(1, MODIFIES).doc("key offset bit", "Writes one bit"), OnKeys(bits::setbit)),
+    (Spec::new("setbit", 4, GROW).key(1, MODIFIES).keeps_data_if(|args| args[2] == b"1").doc("key offset bit", "Writes one bit"), OnKeys(bits::setbit)),
     (Spec::new("getbit", 3, READ | QUICK).key(1, READS).doc("key offset", "Reads one bit"), OnKeys(bits::getbit)),
     (Spec::new("bitcount", -2, READ).key(1, READS).doc("key [start end [BYTE|BIT]]", "Counts the 1 bits"), OnKeys(bits::bitcount)),
     (Spec::new("bitpos", -3, READ).key(1, READS).doc("key bit [start [end [BYTE|BIT]]]", "Finds the first 0 or 1"), OnKeys(bits::bitpos)),
@@ -181,21 +181,21 @@ const HASHES: &[(Spec, Handler)] = &[
     (Spec::new("hkeys", 2, READ).key(1, READS).doc("key", "Lists the field names"), OnKeys(hash::hkeys)),
     (Spec::new("hvals", 2, READ).key(1, READS).doc("key", "Lists the values"), OnKeys(hash::hvals)),
     (Spec::new("hexists", 3, READ | QUICK).key(1, INSPECTS).doc("key field", "Tests for a field"), OnKeys(hash::hexists)),
-    (Spec::new("hincrby", 4, GROW | QUICK).key(1, MODIFIES).doc("key field n", "Adds to a field"), OnKeys(hash::hincrby)),
-    (Spec::new("hincrbyfloat", 4, GROW | QUICK).key(1, MODIFIES).doc("key field n", "Adds a decimal to a field"), OnKeys(hash::hincrbyfloat)),
+    (Spec::new("hincrby", 4, GROW | QUICK).key(1, MODIFIES).keeps_data().doc("key field n", "Adds to a field"), OnKeys(hash::hincrby)),
+    (Spec::new("hincrbyfloat", 4, GROW | QUICK).key(1, MODIFIES).keeps_data().doc("key field n", "Adds a decimal to a field"), OnKeys(hash::hincrbyfloat)),
     (Spec::new("hscan", -3, READ).key(1, READS).doc("key cursor [MATCH pattern] [COUNT count]", "Pages through the fields"), OnKeys(hash::hscan)),
     (Spec::new("hstrlen", 3, READ | QUICK).key(1, INSPECTS).doc("key field", "Counts a value's bytes"), OnKeys(hash::hstrlen)),
     (Spec::new("hrandfield", -2, READ).key(1, READS).doc("key [count [WITHVALUES]]", "Samples fields"), OnKeys(hash::hrandfield)),
-    (Spec::new("hexpire", -6, WRITE | FAST).key(1, UPDATES).removes_if(|now, args| has_passed(now, args, SECONDS))
+    (Spec::new("hexpire", -6, WRITE | FAST).key(1, UPDATES).keeps_data().removes_if(|now, args| has_passed(now, args, SECONDS))
         .doc("key seconds [NX|XX|GT|LT] FIELDS count field...", "Sets the TTL of fields"),
         OnKeys(|store, args, out| field_expiry::hexpire(store, args, SECONDS, "hexpire", out))),
-    (Spec::new("hpexpire", -6, WRITE | FAST).key(1, UPDATES).removes_if(|now, args| has_passed(now, args, MILLIS))
+    (Spec::new("hpexpire", -6, WRITE | FAST).key(1, UPDATES).keeps_data().removes_if(|now, args| has_passed(now, args, MILLIS))
         .doc("key ms [NX|XX|GT|LT] FIELDS count field...", "Sets the TTL of fields"),
         OnKeys(|store, args, out| field_expiry::hexpire(store, args, MILLIS, "hpexpire", out))),
-    (Spec::new("hexpireat", -6, WRITE | FAST).key(1, UPDATES).removes_if(|now, args| has_passed(now, args, SECONDS_AT))
+    (Spec::new("hexpireat", -6, WRITE | FAST).key(1, UPDATES).keeps_data().removes_if(|now, args| has_passed(now, args, SECONDS_AT))
         .doc("key time [NX|XX|GT|LT] FIELDS count field...", "Sets the expiry of fields"),
         OnKeys(|store, args, out| field_expiry::hexpire(store, args, SECONDS_AT, "hexpireat", out))),
-    (Spec::new("hpexpireat", -6, WRITE | FAST).key(1, UPDATES).removes_if(|now, args| has_passed(now, args, MILLIS_AT))
+    (Spec::new("hpexpireat", -6, WRITE | FAST).key(1, UPDATES).keeps_data().removes_if(|now, args| has_passed(now, args, MILLIS_AT))
         .doc("key time-ms [NX|XX|GT|LT] FIELDS count field...", "Sets the expiry of fields"),
         OnKeys(|store, args, out| field_expiry::hexpire(store, args, MILLIS_AT, "hpexpireat", out))),
     (Spec::new("httl", -5, READ | FAST).key(1, READS).doc("key FIELDS count field...", "Reads TTLs of fields in seconds"),
@@ -206,7 +206,7 @@ const HASHES: &[(Spec, Handler)] = &[
         OnKeys(|store, args, out| field_expiry::httl(store, args, SECONDS_AT, out))),
     (Spec::new("hpexpiretime", -5, READ | FAST).key(1, READS).doc("key FIELDS count field...", "Reads expiries of fields in ms"),
         OnKeys(|store, args, out| field_expiry::httl(store, args, MILLIS_AT, out))),
-    (Spec::new("hpersist", -5, WRITE | FAST).key(1, UPDATES).doc("key FIELDS count field...", "Removes the TTL of fields"), OnKeys(field_expiry::hpersist)),
+    (Spec::new("hpersist", -5, WRITE | FAST).key(1, UPDATES).keeps_data().doc("key FIELDS count field...", "Removes the TTL of fields"), OnKeys(field_expiry::hpersist)),
     (Spec::new("hgetdel", -5, WRITE | FAST).key(1, TAKES).home().hands_out_if(|_| true)
         .doc("key FIELDS count field...", "Reads and removes fields"), OnKeys(field_expiry::hgetdel)),
     (Spec::new("hgetex", -5, WRITE | FAST).key(1, MODIFIES)
@@ -258,7 +258,7 @@ const LISTS: &[(Spec, Handler)] = &[
 const SORTED_SETS: &[(Spec, Handler)] = &[
     (Spec::new("zadd", -4, GROW | FAST).key(1, UPDATES)
         .doc("key [NX|XX] [GT|LT] [CH] [INCR] (score member)...", "Writes scores"), OnKeys(zset::zadd)),
-    (Spec::new("zincrby", 4, GROW | QUICK).key(1, MODIFIES).doc("key n member", "Adds to a score"), OnKeys(zset::zincrby)),
+    (Spec::new("zincrby", 4, GROW | QUICK).key(1, MODIFIES).keeps_data().doc("key n member", "Adds to a score"), OnKeys(zset::zincrby)),
     (Spec::new("zrem", -3, WRITE | FAST).key(1, DELETES).doc("key member...", "Removes members"), OnKeys(zset::zrem)),
     (Spec::new("zcard", 2, READ | QUICK).key(1, INSPECTS).doc("key", "Counts the members"), OnKeys(zset::zcard)),
     (Spec::new("zscore", 3, READ | QUICK).key(1, READS).doc("key member", "Reads a score"), OnKeys(zset::zscore)),
@@ -316,7 +316,7 @@ const SORTED_SETS: &[(Spec, Handler)] = &[
 
 #[rustfmt::skip]
 const STREAMS: &[(Spec, Handler)] = &[
-    (Spec::new("xadd", -5, GROW | QUICK).key(1, UPDATES)
+    (Spec::new("xadd", -5, GROW | QUICK).key(1, UPDATES).keeps_data()
         .doc("key [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id (field value)...", "Adds an entry"), OnKeys(stream::xadd)),
     (Spec::new("xlen", 2, READ | QUICK).key(1, INSPECTS).doc("key", "Counts the entries"), OnKeys(stream::xlen)),
     (Spec::new("xrange", -4, READ | SELECTS).key(1, READS)
@@ -332,7 +332,7 @@ const STREAMS: &[(Spec, Handler)] = &[
     (Spec::new("xreadgroup", -7, WRITE).search(Streams(4), READS).parsed_keys(options::stream_keys::<true>).home().blocks(ConsumerGroup)
         .hands_out_if(options::has_distinct_streams)
         .doc("GROUP group consumer [COUNT count] [BLOCK ms] [NOACK] STREAMS key... id...", "Takes entries for a consumer"), OnKeys(groups::xreadgroup)),
-    (Spec::new("xack", -4, WRITE | QUICK).key(1, UPDATES).doc("key group id...", "Acknowledges entries"), OnKeys(groups::xack)),
+    (Spec::new("xack", -4, WRITE | QUICK).key(1, UPDATES).keeps_data().doc("key group id...", "Acknowledges entries"), OnKeys(groups::xack)),
     (Spec::new("xackdel", -6, WRITE | FAST).key(1, UPDATES | DELETES).home_if(options::has_acked::<2>)
         .doc("key group [KEEPREF|DELREF|ACKED] IDS count id...", "Acknowledges and removes entries"), OnKeys(deletion::xackdel)),
     (Spec::new("xdelex", -5, WRITE | FAST).key(1, DELETES).home_if(options::has_acked::<1>)
@@ -420,19 +420,19 @@ const KEYS: &[(Spec, Handler)] = &[
         .doc("key ttl-ms payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]", "Loads a DUMP"), OnKeys(dump::restore)),
     (Spec::new("exists", -2, READ | FAST | NO_TOUCH).keys(1, -1, 1, INSPECTS).doc("key...", "Counts existing keys"), OnKeys(keys::exists)),
     (Spec::new("type", 2, READ | QUICK | NO_TOUCH).key(1, INSPECTS).doc("key", "Names a key's type"), OnKeys(keys::type_of)),
-    (Spec::new("expire", -3, WRITE | QUICK).key(1, UPDATES).removes_if(|now, args| has_passed(now, args, SECONDS))
+    (Spec::new("expire", -3, WRITE | QUICK).key(1, UPDATES).keeps_data().removes_if(|now, args| has_passed(now, args, SECONDS))
         .home_if(is_decided).doc("key seconds [NX|XX|GT|LT]", "Sets a TTL"), OnKeys(|store, args, out| expiry::expire(store, args, SECONDS, "expire", out))),
-    (Spec::new("pexpire", -3, WRITE | QUICK).key(1, UPDATES).removes_if(|now, args| has_passed(now, args, MILLIS))
+    (Spec::new("pexpire", -3, WRITE | QUICK).key(1, UPDATES).keeps_data().removes_if(|now, args| has_passed(now, args, MILLIS))
         .home_if(is_decided).doc("key ms [NX|XX|GT|LT]", "Sets a TTL"), OnKeys(|store, args, out| expiry::expire(store, args, MILLIS, "pexpire", out))),
-    (Spec::new("expireat", -3, WRITE | QUICK).key(1, UPDATES).removes_if(|now, args| has_passed(now, args, SECONDS_AT))
+    (Spec::new("expireat", -3, WRITE | QUICK).key(1, UPDATES).keeps_data().removes_if(|now, args| has_passed(now, args, SECONDS_AT))
         .home_if(is_decided).doc("key time [NX|XX|GT|LT]", "Sets an expiry"), OnKeys(|store, args, out| expiry::expire(store, args, SECONDS_AT, "expireat", out))),
-    (Spec::new("pexpireat", -3, WRITE | QUICK).key(1, UPDATES).removes_if(|now, args| has_passed(now, args, MILLIS_AT))
+    (Spec::new("pexpireat", -3, WRITE | QUICK).key(1, UPDATES).keeps_data().removes_if(|now, args| has_passed(now, args, MILLIS_AT))
         .home_if(is_decided).doc("key time-ms [NX|XX|GT|LT]", "Sets an expiry"), OnKeys(|store, args, out| expiry::expire(store, args, MILLIS_AT, "pexpireat", out))),
     (Spec::new("ttl", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads a TTL in seconds"), OnKeys(|store, args, out| expiry::ttl(store, args, SECONDS, out))),
     (Spec::new("pttl", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads a TTL in ms"), OnKeys(|store, args, out| expiry::ttl(store, args, MILLIS, out))),
     (Spec::new("expiretime", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads an expiry in seconds"), OnKeys(|store, args, out| expiry::ttl(store, args, SECONDS_AT, out))),
     (Spec::new("pexpiretime", 2, READ | QUICK | NO_TOUCH).key(1, READS).doc("key", "Reads an expiry in ms"), OnKeys(|store, args, out| expiry::ttl(store, args, MILLIS_AT, out))),
-    (Spec::new("persist", 2, WRITE | QUICK).key(1, UPDATES).home_if(is_decided).doc("key", "Removes a TTL"), OnKeys(expiry::persist)),
+    (Spec::new("persist", 2, WRITE | QUICK).key(1, UPDATES).keeps_data().home_if(is_decided).doc("key", "Removes a TTL"), OnKeys(expiry::persist)),
     (Spec::new("scan", -2, READ).routing(ByCursor).doc("cursor [MATCH pattern] [COUNT count] [TYPE type]", "Pages through the keys"), InDatabase(keys::scan)),
     (Spec::new("keys", 2, READ).routing(ListKeys).also_in(&["dangerous"]).doc("pattern", "Lists matching keys"), InDatabase(keys::keys)),
     (Spec::new("rename", 3, WRITE).key(1, TAKES).key(2, REPLACES).home().moves(|_| "DEL")
@@ -468,27 +468,27 @@ const MEMORY: &[(Spec, Handler)] = &[
 
 #[rustfmt::skip]
 const QUIPU: &[(Spec, Handler)] = &[
-    (Spec::new("quipu.incrby", 5, GROW | QUICK).key(1, MODIFIES).doc("key n ID id", "Adds to a counter once per ID"), OnKeys(once::incrby)),
-    (Spec::new("quipu.once", -3, GROW | QUICK | NO_TOUCH | BEGINS_BATCH).key(1, MODIFIES).home_if(|_, _, args| transaction::is_decision(args))
+    (Spec::new("quipu.incrby", 5, GROW | QUICK).key(1, MODIFIES).keeps_data().doc("key n ID id", "Adds to a counter once per ID"), OnKeys(once::incrby)),
+    (Spec::new("quipu.once", -3, GROW | QUICK | NO_TOUCH | BEGINS_BATCH).key(1, MODIFIES).keeps_data().home_if(|_, _, args| transaction::is_decision(args))
         .doc("key id [LOCAL | DECIDE [EX seconds]]", "Runs its transaction once per ID"), OnKeys(transaction::once)),
-    (Spec::new("quipu.from", -2, GROW | QUICK | BEGINS_BATCH).key(1, MODIFIES).home()
+    (Spec::new("quipu.from", -2, GROW | QUICK | BEGINS_BATCH).key(1, MODIFIES).keeps_data().home()
         .doc("source [position [AFTER previous]]", "Records the offset up to which events are counted"), OnKeys(once::from)),
-    (Spec::new("quipu.window", -2, GROW).key(2, MODIFIES).reads_if(options::is_query)
+    (Spec::new("quipu.window", -2, GROW).key(2, MODIFIES).keeps_data().reads_if(options::is_query)
         .doc("ADD key n [AT ms] [LAST seconds] | COUNT key [AT ms] [LAST seconds]", "Counts in a sliding window"), OnKeys(windows::window)),
-    (Spec::new("quipu.stock", -2, GROW | QUICK).key(2, MODIFIES).blocks(Stock).reads_if(options::is_query).also_in(&["hash"])
+    (Spec::new("quipu.stock", -2, GROW | QUICK).key(2, MODIFIES).keeps_data().blocks(Stock).reads_if(options::is_query).also_in(&["hash"])
         .home_if(|_, _, args| stock::is_return(args)).restricted(stock::check_mode)
         .doc("ADD key n | TAKE key n [ID id] | RETURN key n ID id | GIVE key n site | SHOW key", "Uses a bounded counter"), OnKeys(stock::stock)),
     (Spec::container("quipu.state").doc("<subcommand> <key>", "States of the library: carts, texts, documents"), Nothing),
-    (Spec::new("quipu.state|join", -4, GROW).key(2, UPDATES)
+    (Spec::new("quipu.state|join", -4, GROW).key(2, UPDATES).keeps_data()
         .doc("key bytes [GENERATION generation] [MAXSIZE bytes] [CREATE]", "Merges a delta or a whole state"), OnKeys(state::join)),
     (Spec::new("quipu.state|get", 3, READ).key(2, READS).doc("key", "Reads the value as JSON"), OnKeys(state::get)),
     (Spec::new("quipu.state|version", 3, READ).key(2, READS).doc("key", "Reads the version"), OnKeys(state::version)),
     (Spec::new("quipu.state|since", 4, READ).key(2, READS).doc("key version", "Reads what a replica of this version lacks"), OnKeys(state::since)),
     (Spec::new("quipu.state|generation", -3, READ).key(2, INSPECTS).doc("key [known]", "Names the creation of the key, to detect a removal"), OnKeys(state::generation)),
     (Spec::new("quipu.state|changes", 4, READ).key(2, READS).doc("key cursor", "Reads the latest deltas"), OnKeys(state::changes)),
-    (Spec::new("quipu.state|fulfil", -5, GROW).key(2, UPDATES)
+    (Spec::new("quipu.state|fulfil", -5, GROW).key(2, UPDATES).keeps_data()
         .doc("key order [PART name] SHIPPED [product quantity ...]", "Closes a cart's order that was shipped"), OnKeys(orders::fulfil)),
-    (Spec::new("quipu.state|cancel", -4, WRITE).key(2, UPDATES).doc("key order [PART name]", "Removes a cart's order that was not shipped"), OnKeys(orders::cancel)),
+    (Spec::new("quipu.state|cancel", -4, WRITE).key(2, UPDATES).keeps_data().doc("key order [PART name]", "Removes a cart's order that was not shipped"), OnKeys(orders::cancel)),
     (Spec::help("quipu.state|help"), OnKeys(|_, _, out| help("quipu.state", out))),
     (Spec::new("quipu.home", -1, WRITE | MOVES_HOME | CONFIGURES).key(1, NOT_KEY).home_if(homes::is_unforced_change).reads_if(|args| args.is_empty()).routing(All).only_in(&["admin", "dangerous"])
         .doc("[prefix site|NONE|REMOVE [FORCE|FIXED] | prefix AUTO [site]]", "Lists or moves homes"), OnKeys(homes::home)),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::flag;
-use super::key_spec::{DELETE, EXPOSES, INSPECTS};
+use super::key_spec::{DELETE, EXPOSES, INSPECTS, UPDATE};
 use super::spec::{CommandGroup, CommandSpec};
 use crate::protocol::ErrorReply;
 use crate::store::Store;
@@ -68,6 +68,30 @@ impl CommandSpec {
     /// Returns true if some calls remove a key, or parts of it.
     pub fn may_remove(&self) -> bool {
         self.removes.is_some() || self.key_specs().any(|keys| keys.access & DELETE != 0)
+    }
+
+    /// Returns true if a call may remove or overwrite content that this store has. `args` exclude the name.
+    ///
+    /// It looks for the keys in all databases, because a transaction can change its database.
+    pub fn may_replace_data(&self, store: &Store, args: &[&[u8]]) -> bool {
+        if !self.writes || self.check(args).is_err() || self.only_reads(args) {
+            return false;
+        }
+
+        let removes = self.removes.is_some_and(|test| test(store.now(), args));
+        if removes && self.key_specs().next().is_none() {
+            return true;
+        }
+        if !removes && self.keeps_data.is_some_and(|test| test(args)) {
+            return false;
+        }
+
+        let exists = |key: &[u8]| {
+            let mut databases = (0..).map_while(|number| store.database(number).ok());
+            databases.any(|database| store.has(&database.name_of(key)))
+        };
+        self.accesses(args)
+            .any(|(at, access)| access & (UPDATE | DELETE) != 0 && exists(args[at]))
     }
 
     /// Checks that the consistency modes allow a call in this store. `args` exclude the name. A transaction checks all

@@ -22,13 +22,17 @@ use quipu_crdt::NodeName;
 use serde::{Deserialize, Serialize};
 
 use super::Store;
-use crate::causal::{Dot, Incarnation, Version};
+use crate::causal::{Dot, History, Incarnation, Version};
 use crate::database::RESERVED;
 use crate::types::Fields;
 use crate::types::raft_group::ELECTED;
 
 /// The time for which a forgotten site can return with its data, in milliseconds.
 pub const RETURN_WINDOW_MS: u64 = 30 * 24 * 60 * 60 * 1000;
+
+/// The time after its removal in which a site may still seem to have received changes, because clocks differ and the
+/// times of changes are rounded. In milliseconds.
+const REMOVAL_MARGIN: u64 = 10_000;
 
 /// The beginning of the reserved field with a standing. The site's name follows.
 const FIELD: &[u8] = b"\0standing:";
@@ -65,6 +69,26 @@ impl Standing {
                 Some(Self::Refused)
             }
         }
+    }
+}
+
+/// The changes that a forgotten site has, as far as they are known.
+pub(crate) struct Absentee {
+    /// The changes that it certainly has.
+    seen: Version,
+    /// The time from which it has received no new changes.
+    until: u64,
+}
+
+impl Absentee {
+    /// Returns true if the site may have some of these changes, but not all.
+    pub(crate) fn may_have_part_of(
+        &self,
+        mut changes: impl Iterator<Item = Dot> + Clone,
+        history: &History,
+    ) -> bool {
+        let is_seen = |dot: Dot| dot.number() <= self.seen.of(history.id(dot.incarnation()));
+        !changes.clone().all(is_seen) && changes.any(|dot| history.time(dot) <= self.until)
     }
 }
 
@@ -186,6 +210,22 @@ impl Store {
         sites.fold(version.clone(), |common, latest| {
             common.intersection(&self.history.version_seen_by(latest))
         })
+    }
+
+    /// Returns the forgotten sites that may return. `others` are the other members.
+    pub(crate) fn absentees(&self, others: &[NodeName]) -> Vec<Absentee> {
+        let absentee = |(site, latest): (NodeName, Incarnation)| {
+            let removed = match self.standing(site) {
+                Some(Standing::Forgotten(time) | Standing::Retired(time)) => time,
+                _ => 0,
+            };
+            Absentee {
+                seen: self.history.version_seen_by(latest),
+                until: removed.max(self.history.clock(latest)) + REMOVAL_MARGIN,
+            }
+        };
+        let sites = self.returning_sites(others).into_iter();
+        sites.map(absentee).collect()
     }
 
     /// Returns the time of the latest change of another site, or 0.

@@ -631,6 +631,16 @@ impl Store {
     /// Recomputes which changes are causally stable, so that their metadata can be compacted. `others` are the other
     /// members. An elected home counts as a member, too.
     pub fn update_stable(&mut self, others: &[NodeName]) {
+        self.update_stable_within(others, |_| None);
+    }
+
+    /// Like [`Self::update_stable`], for sites that can lose what their frames had seen. `limit` gets the former members
+    /// that may return, and returns the changes that no site can lose.
+    pub fn update_stable_within(
+        &mut self,
+        others: &[NodeName],
+        limit: impl FnOnce(&[NodeName]) -> Option<Version>,
+    ) {
         let group = self.homes.awaited_raft_group(self.now);
         let others: Vec<NodeName> = others
             .iter()
@@ -640,8 +650,15 @@ impl Store {
         if !self.history.is_stable_current(others.len(), self.now) {
             let former: Vec<_> = self.returning_sites(&others).into_keys().collect();
             let predecessors = self.returning_predecessors();
-            self.history
-                .update_stable(self.me, &others, &former, &predecessors, self.now);
+            let limit = limit(&former);
+            self.history.update_stable(
+                self.me,
+                &others,
+                &former,
+                &predecessors,
+                limit.as_ref(),
+                self.now,
+            );
         }
     }
 

@@ -94,6 +94,9 @@ impl Cluster {
             19 => (format!("DEL {name}"), Change::Clear(None)),
             _ => return,
         };
+        if self.refuses(site, &command) {
+            return;
+        }
 
         let seen = self.site(site).inspect().version();
         let reply = self.call(site, &command);

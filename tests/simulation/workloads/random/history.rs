@@ -14,7 +14,6 @@ use quipu_crdt::ReplicaId;
 use quipu_store::{Frame, Version};
 
 use super::durability::OpenBarrier;
-use super::lost_tails::UnsyncedFrame;
 
 /// An expiry that never comes.
 const NEVER: u64 = u64::MAX;
@@ -103,8 +102,6 @@ pub(crate) struct History {
     pub(super) batches: u64,
     /// The barriers for which clients wait.
     pub(super) barriers: Vec<OpenBarrier>,
-    /// The frames that power cuts may have taken from sites.
-    pub(super) unsynced: Vec<UnsyncedFrame>,
     /// The key and the value of each write that has expired everywhere: all sites had received it, and none still
     /// showed it.
     pub(super) expired: BTreeSet<(usize, usize)>,

@@ -5,14 +5,12 @@
 //! begin with `x` have their own checks in other files.
 //!
 //! - `history.rs`: the expected content. `durability.rs`: the operations that must survive.
-//! - `lost_tails.rs`: what may happen after a power cut.
 //! - `expiry.rs`, `fields.rs`: keys and fields with a TTL. `once.rs`: idempotency ids.
 
 mod durability;
 mod expiry;
 mod fields;
 mod history;
-mod lost_tails;
 mod once;
 
 use std::collections::BTreeSet;
@@ -22,7 +20,6 @@ use quipu_site::{Site, WallTime};
 use quipu_store::{Frame, Reply, Version};
 
 use crate::cluster::{Cluster, Machine};
-use crate::faults::Fault;
 use crate::workloads::{Workload, parts, text};
 pub(crate) use expiry::SKEW;
 pub(crate) use history::History;
@@ -180,6 +177,10 @@ impl Cluster {
             }
         };
 
+        if self.refuses(site, &command) {
+            return;
+        }
+
         self.record_implicit_removal(site, &name, &change);
         let seen = self.site(site).inspect().version();
         let reply = self.call(site, &command);
@@ -233,9 +234,7 @@ impl Cluster {
 
     /// Changes a sorted set, or a bit of a string.
     fn change_score_or_bit(&mut self, site: usize) {
-        // Known limit: the other sites do not wait for a site that starts alone from a copied or restored directory.
-        // If it removes a string before it has seen all old bits, some of the bits that it had seen survive.
-        if self.rng.u8(..3) == 0 && !self.profile.has_any(&[Fault::Twin, Fault::Backup]) {
+        if self.rng.u8(..3) == 0 {
             return self.set_bit(site);
         }
 
@@ -439,6 +438,10 @@ impl Cluster {
             _ => edit(TextEdit::Append(format!("+{number}"))),
         };
 
+        if self.refuses(site, &command) {
+            return;
+        }
+
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command:.40} -> {reply:?}"));
         if reply != Reply::Integer(0) {
@@ -448,6 +451,10 @@ impl Cluster {
 
     /// Runs `FLUSHALL`, and records it for every key in the history.
     fn flush(&mut self, site: usize) {
+        if self.refuses(site, "FLUSHALL") {
+            return;
+        }
+
         let seen = self.site(site).inspect().version();
         let flushes = self.site(site).inspect().flushes();
         let reply = self.call(site, "FLUSHALL");
@@ -604,26 +611,13 @@ impl Cluster {
 
         self.check_lists()?;
         self.check_purged_counters()?;
-        self.check_expiry()?;
-
-        // A conflict ends only when one site has rewritten the string.
-        let mut bitmaps = vec!["b0", "b1"];
-        bitmaps.retain(|key| self.has_removal_after_loss(key));
-        if bitmaps.is_empty() {
-            return Ok(());
-        }
-        self.run_until_goal(|cluster| cluster.check_equal(&bitmaps))
+        self.check_expiry()
     }
 
     /// Checks that all sites show the same counters of the workload `Purges`. Their values depend on rounded times, which
     /// the workload `Expiry` checks.
     fn check_purged_counters(&mut self) -> Result<(), String> {
-        self.check_equal(&["e0", "e1"])
-    }
-
-    /// Checks that all sites show the same content of these keys.
-    fn check_equal(&mut self, keys: &[&str]) -> Result<(), String> {
-        for key in keys {
+        for key in ["e0", "e1"] {
             let sites = self.running().into_iter();
             let shown: BTreeSet<String> = sites.map(|site| self.shown_content(site, key)).collect();
             if shown.len() > 1 {
@@ -679,7 +673,6 @@ impl Cluster {
     /// Checks one key at a site against the operations that the site has received.
     ///
     /// Skips a key whose value the site still awaits. For a `HyperLogLog`, checks only a lower bound of the count.
-    /// A bitmap with a [removal after a loss](Self::has_removal_after_loss) must only converge.
     fn check_key(
         &mut self,
         site: usize,
@@ -705,7 +698,7 @@ impl Cluster {
         let is_right = if key.starts_with('p') {
             expected.parse::<u32>().unwrap_or(0) <= shown.parse().unwrap_or(0) + 1
         } else {
-            expected == shown || key.starts_with('b') && self.has_removal_after_loss(key)
+            expected == shown
         };
         if !is_right {
             return Err(format!(

@@ -35,6 +35,9 @@ impl Cluster {
                 Change::Once(id, by),
             ),
         };
+        if self.refuses(site, &command) {
+            return;
+        }
 
         let seen = self.site(site).inspect().version();
         let before = self.call(site, &format!("GET {key}"));

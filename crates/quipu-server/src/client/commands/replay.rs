@@ -195,6 +195,7 @@ fn run_call(
     if shard.check_available(true, command.grows).is_err() {
         shard.check_call(command, &args)?;
     }
+    shard.check_removal(command, &args)?;
 
     let result = shard.host.site_mut().run_replayed(database, call);
     shard.publish_events(global);

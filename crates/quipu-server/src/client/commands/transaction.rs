@@ -98,7 +98,14 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
     let writes =
         store_commands().any(|command| command.writes) && !shard.host.site().is_read_replica();
     let grows = store_commands().any(|command| command.grows);
-    if let Err(error) = shard.check_available(writes, grows) {
+    let mut available = shard.check_available(writes, grows);
+    if shard.host.site().is_restored() && !session.has_destination() {
+        let mut calls = queue.iter();
+        available = available.and_then(|()| {
+            calls.try_for_each(|(command, args)| shard.check_removal(command, &borrowed(args)))
+        });
+    }
+    if let Err(error) = available {
         return Err(format!("EXECABORT Transaction discarded because of: {error}").into());
     }
 

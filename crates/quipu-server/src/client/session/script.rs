@@ -106,7 +106,8 @@ impl ScriptHost for ScriptClient<'_> {
             return out.error(IN_SCRIPT);
         }
         let needs_memory = command.grows && !shard.host.site().script_allows_oom();
-        if let Err(error) = shard.check_available(command.writes, needs_memory) {
+        let available = shard.check_available(command.writes, needs_memory);
+        if let Err(error) = available.and_then(|()| shard.check_removal(command, args)) {
             return out.error(&error.to_string());
         }
 

@@ -71,7 +71,7 @@ fn change_stream(store: &mut Store, key: &[u8], change: StreamChange<'_>) {
 pub(crate) fn id_suffix(store: &Store) -> u64 {
     let me = store.id().node;
     let is_alone =
-        store.history.stable().is_all() || store.history.ids().iter().all(|id| id.node == me);
+        store.history.stable().is_alone() || store.history.ids().iter().all(|id| id.node == me);
     if is_alone { 0 } else { site_suffix(me) }
 }
 

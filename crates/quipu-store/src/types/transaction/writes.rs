@@ -121,15 +121,21 @@ pub fn review_duplicates(
         );
     }
 
+    let absentees = store.absentees(others);
     for (contested, (key, record)) in records {
         let mut surplus = surplus(store, &record);
         let mut late = late_writes(store, &record);
         let is_correct = surplus.is_empty() && late.is_empty();
-        let can_settle = is_correct
-            && record.runs.iter().all(|run| {
-                let (author, number) = store.history.wire_id(run.dot);
-                number <= known_by_all.of(author)
-            });
+        let runs = record.runs.iter().map(|run| run.dot);
+        let is_stable = runs.clone().all(|dot| {
+            let (author, number) = store.history.wire_id(dot);
+            number <= known_by_all.of(author)
+        });
+        // A forgotten site could return with a removal of one run, but not of its correction.
+        let awaits_return = absentees
+            .iter()
+            .any(|site| site.may_have_part_of(runs.clone(), &store.history));
+        let can_settle = is_correct && is_stable && !awaits_return;
 
         let has_work = can_settle || !is_correct;
         let waited = store.keys.contested_mut().wait(contested, has_work, now);

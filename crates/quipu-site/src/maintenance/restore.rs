@@ -1,0 +1,47 @@
+//! The catching up of a restored site. A copy of another site's directory counts as restored too.
+//!
+//! Such a site lacks changes that the others believe every member to have. They may have merged these with older ones,
+//! as in a folded sum. A removal that had seen only the older ones could not be applied exactly, so the site refuses
+//! removals until it has everything that may have been merged.
+//!
+//! One member suffices for that, because nothing is merged before all have it. That member must have a change of this
+//! incarnation. Through it, the others learn that the reports of the old directory no longer hold.
+
+use quipu_crdt::NodeName;
+use tracing::debug;
+
+use crate::replica::{Cx, members};
+use crate::replication::{Peer, Peers};
+use crate::shared_log::SharedLog;
+
+/// Ends the restored state if the site has caught up, or has nobody to catch up with.
+pub(crate) fn tick(
+    others: &[NodeName],
+    peers: &Peers,
+    shared_log: Option<&SharedLog>,
+    cx: &mut Cx<'_>,
+) {
+    if !cx.replica.is_restored() || !cx.replica.may_write() {
+        return;
+    }
+
+    let me = cx.store.id();
+    if cx.store.version().of(me) == 0 {
+        members::record_replacement(cx.store);
+    }
+
+    // A peer's version counts only once all of its changes have arrived here.
+    let in_sync = |name: &NodeName| peers.get(*name).filter(|peer| peer.version().of(me) > 0);
+    let has_source = others.iter().filter_map(in_sync).any(Peer::is_up_to_date);
+    // If all members were restored, each may have changes that the others lack.
+    let has_all = others.iter().all(|name| in_sync(name).is_some());
+    let has_read_log = shared_log.is_some_and(|log| {
+        let on_shared_log = members::on_shared_log(cx.store);
+        log.has_read(me) && others.iter().all(|name| on_shared_log.contains(name))
+    });
+
+    if has_source || has_all || has_read_log {
+        debug!("the restored site has caught up");
+        cx.replica.set_restored(false);
+    }
+}
