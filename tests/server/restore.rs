@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quipu_testkit::{Site, temp_dir};
+use quipu_testkit::{Site, free_port, temp_dir};
 
 use crate::backups::expect_exit;
+use crate::readiness::until_probe;
 use crate::repair::members;
 use crate::settings::startup_error;
 
@@ -261,4 +262,39 @@ fn a_leftover_moved_does_not_let_a_backup_sell_units_again() {
     paris
         .client()
         .expect(&[("QUIPU.STOCK TAKE tickets 1", "-SOLDOUT 0 left")]);
+}
+
+#[test]
+#[ignore = "slow: starts many processes"]
+fn a_restored_site_removes_nothing_until_it_has_caught_up() {
+    let (mut paris, mut tokyo) = backed_up_pair("");
+    tokyo.client().expect(&[("SET k new", "+OK")]);
+    tokyo.stop();
+    restore_by_hand(&mut paris);
+    let metrics = free_port();
+    paris.options = format!("--metrics 127.0.0.1:{metrics}");
+    paris.restart();
+    until_probe(metrics, "/ready", "this site was restored");
+
+    let mut client = paris.client();
+    let is_refused = |reply: &str| reply.contains("LOADING this site was restored");
+    for line in ["GETSET k 0", "DEL k", "FLUSHALL"] {
+        assert!(is_refused(&client.call(line)), "{line}");
+    }
+    client.expect(&[
+        ("GET k", "\"old\""),
+        ("INCR n", ":1"),
+        ("INCR n", ":2"),
+        ("SET session x", "+OK"),
+        ("MULTI", "+OK"),
+        ("INCR n", "+QUEUED"),
+        ("DEL k", "+QUEUED"),
+    ]);
+    assert!(is_refused(&client.call("EXEC")));
+
+    tokyo.restart();
+    let previous = client.until("GETSET k 0", |reply| !is_refused(reply));
+    assert_eq!(previous, "\"new\"");
+    client.expect(&[("GET n", "\"2\"")]);
+    until_probe(metrics, "/ready", " 200 ");
 }

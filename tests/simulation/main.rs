@@ -19,6 +19,7 @@
 //! - `departures.rs`: sites that leave, and lost stock.
 //! - `absences.rs`: the counts of sites that return late, or never.
 //! - `stability.rs`: removals by sites that have lost changes.
+//! - `known_defects.rs`: runs that are expected to fail.
 //! - `swarm.rs`: the law of counts, with features and faults that each seed combines anew.
 //! - `profile.rs`: the sites, timing, faults and clients of a run. `run.rs`: its phases.
 //! - `cluster/`: the event queue, and the processes, disks and networks that it drives.
@@ -61,6 +62,7 @@ mod cluster;
 mod departures;
 mod failover;
 mod faults;
+mod known_defects;
 mod profile;
 mod recovery;
 mod resources;

@@ -275,6 +275,7 @@ impl FuzzSite {
             | Message::Entries { .. }
             | Message::ForLeader(_)
             | Message::SessionLost { .. }
+            | Message::OnDisk(_)
             | Message::ReadKeys(_) => {}
         }
     }

@@ -45,3 +45,58 @@ pub(crate) fn tick(
         cx.replica.set_restored(false);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use quipu_store::{CommandSpec, Reply};
+
+    use crate::testing::{TestSite, sample_calls};
+
+    /// Commands that create `key`, each with a measure of its content. The sample calls write only the value 1, so
+    /// overwriting a number makes it shorter.
+    const CONTENTS: [(&str, &str); 6] = [
+        ("INCRBY key 1000", "STRLEN key"),
+        ("HINCRBY key 1 1000", "HSTRLEN key 1"),
+        ("ZINCRBY key 1000 1", "ZCOUNT key 900 +inf"),
+        ("SETBIT key 1 1", "GETBIT key 1"),
+        ("SADD key 1", "SISMEMBER key 1"),
+        ("RPUSH key 1 1", "LLEN key"),
+    ];
+
+    #[test]
+    fn no_command_that_a_restored_site_accepts_reduces_its_data() {
+        let mut accepted = 0;
+        for line in sample_calls() {
+            let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+            let command = CommandSpec::find(&args).unwrap();
+
+            for (create, measure) in CONTENTS {
+                let mut paris = TestSite::new("paris");
+                paris.add_member("tokyo");
+                paris.mark_restored();
+                paris.call(create);
+                if paris.refuses_removal(command, &args[1..]) {
+                    continue;
+                }
+
+                accepted += usize::from(command.writes);
+                let before = paris.call(measure);
+                paris.call(&line);
+                let (Reply::Integer(before), Reply::Integer(after)) = (before, paris.call(measure))
+                else {
+                    panic!("{line} changes the type after {create}");
+                };
+                // A decrement makes the number one digit shorter.
+                assert!(after >= before.min(3), "{line} after {create}");
+            }
+        }
+        assert!(accepted > 100);
+    }
+
+    #[test]
+    fn a_restored_site_without_other_members_refuses_nothing() {
+        let mut paris = TestSite::new("paris");
+        paris.mark_restored();
+        assert!(!paris.is_restored());
+    }
+}

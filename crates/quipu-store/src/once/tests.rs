@@ -298,30 +298,41 @@ fn an_event_counts_once_despite_retries_resets_flushes_and_restarts() {
 }
 
 #[test]
-fn a_merge_of_snapshots_counts_a_run_once_unless_both_sides_have_settled_it() {
-    for (settled, count) in [
-        ([false, false], "1"),
-        ([true, false], "1"),
-        ([false, true], "1"),
-        ([true, true], "2"),
-    ] {
-        let mut sites = pair();
-        sites[0].set_home(b"", "paris", false);
-        for (site, is_settled) in sites.iter_mut().zip(settled) {
-            transact(site, "QUIPU.ONCE ids x; INCR n");
-            frames_of(site);
-            if is_settled {
-                site.forget_ids(&[], &site.version());
-            }
-        }
-
-        let [paris, tokyo] = &mut sites;
-        paris.merge(tokyo.snapshot()).unwrap();
-        correct_duplicates(paris, false);
-
-        assert_eq!(say(paris, "GET n"), bulk(count), "{settled:?}");
-        assert!(!is_new(paris, "QUIPU.ONCE ids x; INCR n"));
+fn a_merge_of_snapshots_counts_a_run_once() {
+    for settled in [[false, false], [true, false], [false, true]] {
+        assert_eq!(count_after_merge(settled), bulk("1"), "{settled:?}");
     }
+}
+
+/// A known defect: see `docs/server/data-loss.md`.
+#[test]
+#[should_panic(expected = "both runs count")]
+fn a_merge_of_snapshots_counts_a_run_once_that_both_sides_have_settled() {
+    assert_ne!(
+        count_after_merge([true, true]),
+        bulk("2"),
+        "both runs count"
+    );
+}
+
+/// Runs one count at two sites, which may then settle it. Returns the counter after a merge of their snapshots.
+fn count_after_merge(settled: [bool; 2]) -> Reply {
+    let mut sites = pair();
+    sites[0].set_home(b"", "paris", false);
+    for (site, is_settled) in sites.iter_mut().zip(settled) {
+        transact(site, "QUIPU.ONCE ids x; INCR n");
+        frames_of(site);
+        if is_settled {
+            site.forget_ids(&[], &site.version());
+        }
+    }
+
+    let [paris, tokyo] = &mut sites;
+    paris.merge(tokyo.snapshot()).unwrap();
+    correct_duplicates(paris, false);
+
+    assert!(!is_new(paris, "QUIPU.ONCE ids x; INCR n"));
+    say(paris, "GET n")
 }
 
 #[test]
