@@ -43,6 +43,13 @@ const STOCKS: Profile = Profile {
     ..LEAVING
 };
 
+const HOMES: Profile = Profile {
+    name: "homes that leave",
+    faults: &[Depart, Depart, Replace, Stop, CutOff, Heal],
+    workload: Workload::Homes,
+    ..LEAVING
+};
+
 const RECLAIMS: Profile = Profile {
     name: "reclaims at several sites",
     scenario: reclaim_during_faults,
@@ -68,13 +75,7 @@ fn a_few_seeds() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn changes() {
-    let homes = Profile {
-        name: "homes that leave",
-        faults: &[Depart, Depart, Replace, Stop, CutOff, Heal],
-        workload: Workload::Homes,
-        ..LEAVING
-    };
-    search(SEEDS, &[LEAVING, on_shared_log(&LEAVING), homes]);
+    search(SEEDS, &[LEAVING, on_shared_log(&LEAVING), HOMES]);
 }
 
 /// Slow syncs keep the changes of a site that has left off the other disks until a blackout.
@@ -259,6 +260,23 @@ fn the_sales_of_a_forgotten_site_are_deducted_if_it_returns_after_a_reclaim() {
         assert_eq!(take(cluster, 2, 1), Reply::Null);
         assert_eq!(take(cluster, 0, 296), Reply::Null);
         assert_eq!(take(cluster, 0, 295), Reply::Integer(0));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_site_that_cannot_reach_the_home_to_leave_redirects_its_blocked_clients() {
+    play(&HOMES, |cluster| {
+        cluster.await_links()?;
+        cluster.submit_command(2, "BLPOP xr0 xr1 0", None);
+        cluster.run(500)?;
+        cluster.disconnect(&[2]);
+
+        let obstacle = Obstacle::OpenRequests {
+            count: 1,
+            is_home_linked: false,
+        };
+        assert_eq!(leave(cluster, &[2])?, [Err(obstacle)]);
         Ok(())
     });
 }

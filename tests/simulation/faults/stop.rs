@@ -18,6 +18,8 @@ pub(super) struct Departing {
     /// The state machine and its continuation, until it has ended.
     running: Option<(Departure, OnEnd)>,
     since: u64,
+    /// True once the departure has told its runtime to redirect the blocked clients.
+    is_drained: bool,
     /// The site's changes at the beginning. They include all that it has acknowledged.
     pub(super) version: Version,
 }
@@ -56,6 +58,7 @@ impl Cluster {
         let departing = Departing {
             running: Some((departure, Box::new(on_end))),
             since: self.now,
+            is_drained: false,
             version: self.site(at).frontier(),
         };
         self.nemesis.stops.insert(at, departing);
@@ -76,12 +79,18 @@ impl Cluster {
         loop {
             match self.drive(at, |host, cx| departure.poll(host, cx)) {
                 DepartureStep::Wait => break,
-                DepartureStep::Continue | DepartureStep::Drained => {}
+                DepartureStep::Continue => {}
+                DepartureStep::Drained => {
+                    if let Some(departing) = self.nemesis.stops.get_mut(&at) {
+                        departing.is_drained = true;
+                    }
+                }
                 DepartureStep::Skipped(obstacle) => self.check_skipped(at, &obstacle),
                 DepartureStep::Stopped | DepartureStep::MayDelete => return on_end(self, Ok(())),
                 DepartureStep::Aborted(obstacle) => {
                     self.trace(|| format!("s{at} cannot leave: {obstacle}"));
                     self.count_event("aborted departures");
+                    self.check_redirected(at);
                     return on_end(self, Err(obstacle));
                 }
             }
@@ -100,6 +109,15 @@ impl Cluster {
         self.crash(at, false, downtime);
         if is_drained {
             self.home_clients.killed_pops = killed_pops;
+        }
+    }
+
+    /// Checks that a site which stays has no client that waits for a request which the departure has withdrawn.
+    fn check_redirected(&mut self, at: usize) {
+        if self.nemesis.stops.get(&at).is_some_and(|it| !it.is_drained) {
+            self.fail(format!(
+                "s{at} stays, and its blocked clients wait for good"
+            ));
         }
     }
 

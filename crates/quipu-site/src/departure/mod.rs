@@ -69,6 +69,7 @@ pub enum DepartureStep {
     /// Poll again at once.
     Continue,
     /// No further request will get a result. Send the last replies, redirect the blocked clients, and continue.
+    /// It precedes every [`Self::Aborted`], because the requests of these clients stay withdrawn.
     Drained,
     /// A stop has given up one stage. Warn the operator, and continue.
     Skipped(Obstacle),
@@ -213,9 +214,15 @@ impl Departure {
                 DepartureStep::Continue
             }
             Attempt::Failed(obstacle, _) if self.is_permanent() => {
+                let step = match self.stage {
+                    DepartureStage::Requests { .. } | DepartureStage::Replies => {
+                        DepartureStep::Drained
+                    }
+                    _ => DepartureStep::Continue,
+                };
                 Self::cancel(host, cx);
                 self.enter(DepartureStage::Ended(DepartureStep::Aborted(obstacle)), now);
-                DepartureStep::Continue
+                step
             }
             Attempt::Failed(obstacle, stage) => {
                 self.has_skipped = true;
