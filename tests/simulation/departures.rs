@@ -281,6 +281,31 @@ fn a_site_that_cannot_reach_the_home_to_leave_redirects_its_blocked_clients() {
     });
 }
 
+#[test]
+#[ignore = "slow: long simulation"]
+fn a_site_with_a_blocked_client_receives_a_snapshot_while_it_leaves() {
+    play(&HOMES, |cluster| {
+        cluster.await_links()?;
+        cluster.disconnect(&[2]);
+        cluster.submit_command(2, "BLPOP xr0 xr1 0", None);
+        cluster.call_and_commit(0, "INCR missed");
+        cluster.inject(Join, 0);
+        cluster.partition(&[2]);
+        cluster.run(1000)?;
+
+        // The site meets only the new one, whose WAL lacks the write. The departure waits for that one's disk.
+        cluster.disconnect(&[2, 3]);
+        cluster.run_until(2000, &|it| it.network.is_linked(2, 3))?;
+        cluster.machines[3].stalled_until = cluster.now + 4000;
+        let incarnation = cluster.machines[2].incarnation();
+        cluster.inject(Depart, 2);
+        cluster.run_until(5000, &|it| it.machines[2].incarnation() != incarnation)?;
+        assert!(cluster.nemesis.is_stopping(2));
+        assert_ne!(cluster.machines[2].incarnation(), incarnation);
+        Ok(())
+    });
+}
+
 /// A site loses its directory, and all sites then reclaim its units again and again.
 fn reclaim_during_faults(cluster: &mut Cluster) -> Result<(), String> {
     cluster.begin_work();

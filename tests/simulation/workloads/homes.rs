@@ -55,12 +55,18 @@ pub(crate) struct HomeClients {
 }
 
 impl HomeClients {
-    /// Checks that no client still waits for a request of an incarnation.
-    pub(crate) fn check_all_ended(&self, incarnation: ReplicaId) -> Result<(), String> {
+    /// Checks that no client still waits for a request of an incarnation. A site that `is_departing` has withdrawn the
+    /// requests of its blocked clients. They get a redirection or a closed connection in place of an answer.
+    pub(crate) fn check_all_ended(
+        &self,
+        incarnation: ReplicaId,
+        is_departing: bool,
+    ) -> Result<(), String> {
         let mut calls = self
             .waiting
             .range((incarnation, 0)..=(incarnation, u64::MAX));
-        match calls.find(|(_, call)| !call.has_left) {
+        let is_withdrawn = |call: &Call| is_departing && call.is_blocking();
+        match calls.find(|(_, call)| !call.has_left && !is_withdrawn(call)) {
             Some(((_, number), call)) => Err(format!(
                 "request {number} of {incarnation} has no end: {}",
                 call.line
@@ -574,7 +580,7 @@ impl Cluster {
     fn await_calls(&mut self) -> Result<(), String> {
         self.run_until_goal(|cluster| {
             let mut incarnations = cluster.machines.iter().map(Machine::incarnation);
-            incarnations.try_for_each(|id| cluster.home_clients.check_all_ended(id))
+            incarnations.try_for_each(|id| cluster.home_clients.check_all_ended(id, false))
         })
     }
 

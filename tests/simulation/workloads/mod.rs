@@ -199,7 +199,8 @@ impl Cluster {
 
     /// Ends the requests of an incarnation that a received snapshot has replaced. Their clients must have been told.
     pub(crate) fn end_incarnation(&mut self, at: usize, incarnation: ReplicaId) {
-        let result = self.home_clients.check_all_ended(incarnation);
+        let is_departing = self.nemesis.is_stopping(at);
+        let result = self.home_clients.check_all_ended(incarnation, is_departing);
         self.record_check(result);
         self.drop_calls(at, incarnation);
     }
