@@ -306,6 +306,36 @@ fn a_site_with_a_blocked_client_receives_a_snapshot_while_it_leaves() {
     });
 }
 
+/// Each side of a partition passes its write to a new site in a snapshot, and then leaves with the only WAL that has it.
+#[test]
+#[ignore = "slow: long simulation"]
+fn new_sites_merge_if_both_sides_of_a_partition_were_replaced() {
+    let profile = Profile {
+        roles: &[Voter; 2],
+        ..LEAVING
+    };
+    play(&profile, |cluster| {
+        cluster.await_links()?;
+        cluster.converge()?;
+        cluster.disconnect(&[0]);
+        cluster.call_and_commit(0, "INCRBY n 1");
+        cluster.call_and_commit(1, "INCRBY n 10");
+
+        let new = [Voter; 2].map(|role| cluster.add_machine(role));
+        cluster.partition(&[0, new[0]]);
+        for at in new {
+            cluster.start(at);
+        }
+        cluster.run(3000)?;
+        assert_eq!(leave(cluster, &[0, 1])?, [Ok(()), Ok(())]);
+
+        cluster.recover()?;
+        expect(cluster, &[("GET n", "11")])?;
+        assert!(cluster.nemesis.has_merged);
+        Ok(())
+    });
+}
+
 /// A site loses its directory, and all sites then reclaim its units again and again.
 fn reclaim_during_faults(cluster: &mut Cluster) -> Result<(), String> {
     cluster.begin_work();

@@ -81,6 +81,8 @@ impl Cluster {
             self.escrow.may_have_lost = true;
         }
 
+        let version = self.site(at).inspect().version();
+        self.nemesis.deleted_wals.push(version);
         self.exit(at, None);
         self.machines[at].disk = self.empty_disk();
         self.nemesis.lost.insert(number);
@@ -89,6 +91,15 @@ impl Cluster {
         if self.profile.ranges == 0 {
             self.forget_departed(at);
         }
+    }
+
+    /// Returns true if a site lacks changes of a WAL that a departure has deleted. Their other holders may have got them
+    /// in a snapshot, and then have no frames to send.
+    pub(super) fn lacks_deleted_wal(&self, at: usize) -> bool {
+        // A site that has just gone down cannot be asked.
+        let site = self.machines[at].site();
+        let mut deleted = self.nemesis.deleted_wals.iter();
+        deleted.any(|version| site.is_none_or(|site| !site.knows(version)))
     }
 
     /// Checks that a site has no vote, home or units, and that another one has its changes.

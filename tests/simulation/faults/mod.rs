@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
 use quipu_site::{ReclaimOptions, Role};
-use quipu_store::{ELECTED, Voter};
+use quipu_store::{ELECTED, Version, Voter};
 
 use crate::cluster::disk::Disk;
 use crate::cluster::{Cluster, Event, Task};
@@ -147,6 +147,8 @@ pub(crate) struct Nemesis {
     stops: BTreeMap<usize, Departing>,
     /// The machines whose site has left at some time.
     departed: BTreeSet<usize>,
+    /// The versions of the sites that have left, when they deleted their WALs.
+    deleted_wals: Vec<Version>,
     /// The incarnations of copied directories that ran under the name of the original. They are not members.
     pub(crate) twins: BTreeSet<ReplicaId>,
     /// A site that its operator must restart with an empty directory, as an error message advises.
