@@ -336,6 +336,34 @@ fn new_sites_merge_if_both_sides_of_a_partition_were_replaced() {
     });
 }
 
+/// The new home cannot tell the delay from a difference of the clocks, so it waits for the locks of the previous one.
+#[test]
+#[ignore = "slow: long simulation"]
+fn a_stop_gives_up_on_a_home_that_has_learned_late_of_its_move() {
+    let profile = Profile {
+        faults: &[Stop],
+        ..HOMES
+    };
+    play(&profile, |cluster| {
+        cluster.await_links()?;
+        cluster.run(500)?;
+        for from in [0, 2] {
+            cluster.delay(from, 1, 12_000);
+        }
+        cluster.submit_command(0, "QUIPU.HOME * s1", None);
+        cluster.run(500)?;
+
+        cluster.submit_command(2, "SPOP xq", None);
+        cluster.run(100)?;
+        cluster.begin_stop(2, None);
+        cluster.run(14_500)?;
+        assert_eq!(cluster.site(2).undrained_requests().count(), 1);
+        ensure(cluster.run_until(2000, &|it| !it.is_awake(2))?, || {
+            "a stop is slow".to_owned()
+        })
+    });
+}
+
 /// A site loses its directory, and all sites then reclaim its units again and again.
 fn reclaim_during_faults(cluster: &mut Cluster) -> Result<(), String> {
     cluster.begin_work();

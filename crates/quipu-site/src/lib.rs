@@ -114,9 +114,10 @@ pub use maintenance::{LostStock, ReclaimError, ReclaimOptions, WalRetention};
 pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
     CLOCKS_DIFFER, Class, DeltaHeartbeat, DiskReport, Divergence, Effect, EngineReply,
-    EngineRequest, Envelope, Hello, IN_SYNC, Input, Inquiry, InquiryAnswer, MERGING, Message,
-    MonotonicTime, Now, Outcome, Publication, Reading, Reason, Role, SnapshotPart, SnapshotStep,
-    StoredMessage, Task, TopicKind, TransferStatus, WalOffset, WallTime, begins_batch,
+    EngineRequest, Envelope, Hello, IN_SYNC, Input, Inquiry, InquiryAnswer, MAX_CLOCK_SKEW,
+    MERGING, Message, MonotonicTime, Now, Outcome, Publication, Reading, Reason, Role,
+    SnapshotPart, SnapshotStep, StoredMessage, Task, TopicKind, TransferStatus, WalOffset,
+    WallTime, begins_batch,
 };
 pub use replica::{CausalBuffer, DISK_FULL, RESTORED, Rejection};
 pub use replication::{Absences, Audience, Backlog, Peer};

@@ -145,11 +145,11 @@ impl Cluster {
         self.later(millis, Self::release_packets);
     }
 
-    /// Returns true while a [delay](Self::delay) holds back messages from or to a site, and for a second afterwards.
-    pub(crate) fn is_delayed(&self, at: usize) -> bool {
+    /// Returns true while a [delay](Self::delay) holds back messages from or to a site, and for `millis` afterwards.
+    pub(crate) fn is_delayed(&self, at: usize, millis: u64) -> bool {
         let routes = &self.network.routes;
         let mut own = routes[at].iter().chain(routes.iter().map(|from| &from[at]));
-        own.any(|route| self.now < route.delayed_until + 1000)
+        own.any(|route| self.now < route.delayed_until + millis)
     }
 
     /// Delivers the packets that nothing holds back any more.

@@ -1,7 +1,7 @@
 //! The simulator's runtime of a [`Departure`], and clean stops. A site that has drained its requests loses no element,
 //! whether it is the home or not.
 
-use quipu_site::{Departure, DepartureKind, DepartureStep, Obstacle};
+use quipu_site::{Departure, DepartureKind, DepartureStep, MAX_CLOCK_SKEW, Obstacle};
 use quipu_store::Version;
 
 use super::Fault;
@@ -9,6 +9,9 @@ use crate::cluster::Cluster;
 
 /// The time after which a departure that has not ended is a violation.
 const MAX_WAIT: u64 = 60_000;
+
+/// The time within which the sites catch up after a delay of their messages.
+const RECOVERY_AFTER_DELAY: u64 = 1000;
 
 /// The operator's next step after a departure.
 type OnEnd = Box<dyn FnOnce(&mut Cluster, Result<(), Obstacle>)>;
@@ -132,9 +135,14 @@ impl Cluster {
                     ..
                 }
         );
-        // Some workloads delay messages for longer than a stop waits.
-        let has_other_fault =
-            self.is_delayed(at) || self.profile.faults.iter().any(|it| *it != Fault::Stop);
+        // Some workloads delay messages for longer than a stop waits. A home that learns late of its move then takes the
+        // delay for a difference of the clocks, and waits for that too.
+        let recovery = match obstacle {
+            Obstacle::OpenRequests { .. } => RECOVERY_AFTER_DELAY + MAX_CLOCK_SKEW,
+            _ => RECOVERY_AFTER_DELAY,
+        };
+        let has_other_fault = self.is_delayed(at, recovery)
+            || self.profile.faults.iter().any(|it| *it != Fault::Stop);
         if has_timed_out && !has_other_fault {
             self.fail(format!("s{at} stops although {obstacle}"));
         }

@@ -5,7 +5,7 @@ use std::ops::{Add, AddAssign};
 use serde::{Deserialize, Serialize};
 
 /// The largest tolerated difference between the clocks of two sites, in milliseconds. Beyond it, one counts as wrong.
-pub(crate) const MAX_CLOCK_SKEW: u64 = 10_000;
+pub const MAX_CLOCK_SKEW: u64 = 10_000;
 
 /// Defines a point in time on one clock. Durations are plain milliseconds.
 macro_rules! time {
