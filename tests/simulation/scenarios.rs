@@ -390,6 +390,23 @@ fn a_write_of_a_third_site_is_confirmed_at_once_to_a_client_that_waits() {
     });
 }
 
+#[test]
+#[ignore = "slow: long simulation"]
+fn faults_spare_the_last_directory_of_a_cluster() {
+    play(&SCRIPTED, |cluster| {
+        cluster.call_and_commit(0, "INCR n");
+        cluster.converge()?;
+
+        cluster.disconnect(&[0]);
+        for at in [1, 2, 0] {
+            cluster.inject(Fault::Wipe, at);
+            cluster.run(100)?;
+        }
+        cluster.recover()?;
+        expect(cluster, &[("GET n", "1")])
+    });
+}
+
 /// Runs a scenario on a cluster whose sites are all linked.
 pub(crate) fn play(profile: &Profile, scenario: Scenario) {
     search_with(

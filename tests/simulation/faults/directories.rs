@@ -2,7 +2,7 @@
 
 use quipu_crdt::NodeName;
 use quipu_site::Role;
-use quipu_site::data_dir::OpenError;
+use quipu_site::data_dir::{OpenError, open};
 use quipu_store::Voter;
 
 use super::Fault;
@@ -63,14 +63,15 @@ impl Cluster {
         }
     }
 
-    /// Restarts a site with another directory. Does nothing if that could lose decisions of an elected home.
+    /// Restarts a site with another directory. Does nothing if that could lose decisions of an elected home, or the
+    /// whole cluster.
     pub(super) fn replace_directory(&mut self, at: usize, disk: Disk, downtime: u64) {
         // With a witness, a decision can be on only one site's disk while the other site is away.
         let may_have_only_copy =
             self.machines[at].role != Role::Witness && self.profile.roles.contains(&Role::Witness);
         let number = self.site(at).inspect().directories.own();
 
-        if !may_have_only_copy && self.can_lose(number) {
+        if !may_have_only_copy && self.can_lose(number) && self.cluster_survives(at, &disk) {
             self.trace(|| format!("s{at} loses the directory {number}"));
             self.count_event("lost directories");
             self.nemesis.lost.insert(number);
@@ -79,6 +80,24 @@ impl Cluster {
             self.machines[at].disk = disk;
             self.excuse_lost_directory(at);
         }
+    }
+
+    /// Returns true if the cluster still exists after a site's directory is replaced by `new`. Empty sites wait for a
+    /// member, and never create a cluster by themselves.
+    fn cluster_survives(&self, at: usize, new: &Disk) -> bool {
+        let mut others = self.members();
+        others.retain(|other| *other != at);
+        let is_loaded = |other: &usize| self.loaded_sites().contains(other);
+        if self.profile.uses_shared_log || others.iter().any(is_loaded) {
+            return true;
+        }
+
+        let id = self.machines[at].incarnation();
+        let disks = others.iter().map(|other| &self.machines[*other].disk);
+        disks.chain([new]).any(|disk| {
+            open(&disk.copy(), id, 1)
+                .is_ok_and(|found| found.content.store.reserved_field(b"").is_some())
+        })
     }
 
     /// Kills a site, and flips one random bit in each segment of its WAL, if all other sites have the data.
