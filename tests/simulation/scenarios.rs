@@ -407,6 +407,29 @@ fn faults_spare_the_last_directory_of_a_cluster() {
     });
 }
 
+/// A site without spare disk space gains little in each session, and rereads all messages after the snapshot in the next.
+#[test]
+#[ignore = "slow: long simulation"]
+fn the_shared_log_gets_snapshots_while_their_usual_author_is_behind() {
+    let profile = Profile {
+        uses_shared_log: true,
+        snapshots: &[10_000],
+        ..SCRIPTED
+    };
+    play(&profile, |cluster| {
+        cluster.machines[0].disk.set_room(0);
+        cluster.call_and_commit(0, "INCR n");
+        overwrite(cluster, 1)?;
+
+        let uncovered = cluster.nats.log.size_after_snapshot();
+        ensure(uncovered < FILLED / 2, || {
+            format!("no snapshot covers {uncovered} bytes of the shared log")
+        })?;
+        cluster.machines[0].repair_disk();
+        expect(cluster, &[("GET n", "1")])
+    });
+}
+
 /// Runs a scenario on a cluster whose sites are all linked.
 pub(crate) fn play(profile: &Profile, scenario: Scenario) {
     search_with(

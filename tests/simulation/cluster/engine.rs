@@ -16,7 +16,7 @@ use crate::run::ensure;
 pub(crate) struct Nats {
     /// The time at which a site has last sent a step of a snapshot.
     last_save: u64,
-    log: SharedLog,
+    pub(crate) log: SharedLog,
     reads: Vec<EngineEvent>,
     /// The time at which the latest request or answer of each machine arrives. Later ones do not overtake it.
     arrivals: BTreeMap<usize, u64>,

@@ -160,6 +160,15 @@ impl SharedLog {
         };
     }
 
+    /// Returns the size of the messages that the snapshot does not cover, in bytes.
+    pub(crate) fn size_after_snapshot(&self) -> usize {
+        // A title begins with the cluster's number and the position.
+        let title = self.engine.snapshot.iter().flatten().next();
+        let title = title.and_then(|title| postcard::from_bytes::<(u64, u64)>(title).ok());
+        let messages = self.engine.after(title.map_or(0, |(_, position)| position));
+        messages.iter().map(|stored| stored.message.len()).sum()
+    }
+
     /// Limits the log to its present size, unless that is very small.
     pub(crate) fn fill(&mut self) {
         self.limit = Some(self.engine.used().max(MIN_LIMIT));

@@ -526,6 +526,15 @@ impl Peers {
             .all(|(name, peer)| !peer.is_on_shared_log || name > me)
     }
 
+    /// Like [`Self::is_first_on_shared_log`], without the sites that have reported that they lack the WAL before
+    /// `position`.
+    pub(crate) fn is_first_with_frames(&self, me: NodeName, position: WalOffset) -> bool {
+        self.linked().all(|(name, peer)| {
+            let is_behind = peer.has_heartbeat() && peer.confirmed_offset() < position;
+            !peer.is_on_shared_log || name > me || is_behind
+        })
+    }
+
     pub(crate) const fn started(&self) -> Option<u64> {
         self.started
     }

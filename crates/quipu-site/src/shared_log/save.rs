@@ -19,6 +19,7 @@ use super::space::{HEAD_START, LogSpace};
 use super::{Mark, request};
 use crate::protocol::{EngineRequest, Message, MonotonicTime, SnapshotStep, WalOffset};
 use crate::replica::{Cx, members};
+use crate::replication::Peers;
 
 /// The pause after a refused snapshot, as a multiple of the time that it has taken.
 const PAUSE_FACTOR: u64 = 2;
@@ -121,10 +122,14 @@ impl Saver {
         self.bytes_since_snapshot = 0;
     }
 
-    /// Returns true if this site should save a snapshot. `is_first` marks the site that usually saves them: the first
-    /// by name among the linked sites that use the shared log.
-    pub(super) fn is_due(&self, is_first: bool, space: &LogSpace, cx: &Cx<'_>) -> bool {
+    /// Returns true if this site should save a snapshot. That is the task of the first by name among the linked sites
+    /// that use the shared log, and are not behind by more than the growth between two snapshots. One that is further
+    /// behind cannot save a snapshot, and may need it to catch up.
+    pub(super) fn is_due(&self, peers: &Peers, space: &LogSpace, cx: &Cx<'_>) -> bool {
         let growth = cx.replica.settings().snapshot_after.max(self.size);
+        let recent = WalOffset(cx.wal.end().0.saturating_sub(growth));
+        let is_first = peers.is_first_with_frames(cx.name(), recent);
+
         let has_grown = self.bytes_since_snapshot > growth.min(space.max_growth());
         self.is_required || is_first && (has_grown || self.flushes != cx.store.flushes())
     }

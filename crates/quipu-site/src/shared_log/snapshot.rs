@@ -103,7 +103,7 @@ impl SharedLog {
         let is_due = if self.has_gap() {
             self.loss.may_close_gap(is_first, peers, cx)
         } else {
-            self.saver.is_due(is_first, &self.space, cx)
+            self.saver.is_due(peers, &self.space, cx)
                 || self.space.must_make_room(cx.now.monotonic) && mark.position > self.covered()
         };
         let is_newer = self.snapshot.title_check == TitleCheck::Idle
