@@ -430,6 +430,29 @@ fn the_shared_log_gets_snapshots_while_their_usual_author_is_behind() {
     });
 }
 
+#[test]
+#[ignore = "slow: long simulation"]
+fn a_site_that_keeps_writing_gets_the_frame_that_its_full_disk_has_discarded() {
+    play(&SCRIPTED, |cluster| {
+        cluster.machines[1].disk.set_room(0);
+        cluster.call_and_commit(1, "INCR own");
+        cluster.run(200)?;
+        cluster.call_and_commit(0, "INCR discarded");
+        cluster.run(1000)?;
+        cluster.machines[1].repair_disk();
+        assert!(!cluster.site(1).inspect().has(b"discarded"));
+
+        for _ in 0..100 {
+            cluster.call_and_commit(0, "INCR later");
+            cluster.call_and_commit(1, "INCR own");
+            cluster.run(50)?;
+        }
+        ensure(cluster.site(1).inspect().has(b"discarded"), || {
+            "the frame is not sent again".to_owned()
+        })
+    });
+}
+
 /// Runs a scenario on a cluster whose sites are all linked.
 pub(crate) fn play(profile: &Profile, scenario: Scenario) {
     search_with(

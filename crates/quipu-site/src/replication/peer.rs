@@ -390,8 +390,7 @@ impl Peer {
             arrived,
             status,
         } = heartbeat;
-        self.progress
-            .record_version(incarnation, &version, arrived, cx.now.monotonic);
+        self.progress.record_version(incarnation, &version, arrived);
 
         if !self.writes_as(incarnation) {
             // The site has loaded a snapshot.

@@ -23,7 +23,7 @@ use crate::wal::{Entry, Wal};
 /// pass it on, in milliseconds.
 const RELAY_AFTER: u64 = 400;
 
-/// Time without progress of a peer after which everything that it lacks is sent again, in milliseconds.
+/// Time for which a peer may lack the same first frame, before everything that it lacks is sent again, in milliseconds.
 const RESEND_AFTER: u64 = 1500;
 
 /// Bytes in flight that add a millisecond to [`RESEND_AFTER`]. A peer confirms only written frames.
@@ -85,11 +85,16 @@ pub(crate) struct FrameProgress {
     next_relayed: WalOffset,
     /// The bytes that were sent since the peer's version last advanced.
     in_flight: usize,
-    /// The time of the peer's last progress.
+    /// The confirmed position at the latest [`FrameProgress::send_due`]. The *awaited* frame begins there.
+    awaited: WalOffset,
+    /// The time from which [`RESEND_AFTER`] counts for that frame. Other changes that the peer gains, such as its own
+    /// writes, do not restart it.
     last_progress: MonotonicTime,
+    /// True once that frame was sent, and has left the link's queue.
+    is_dequeued: bool,
     /// The time at which frames were last sent.
     sent: MonotonicTime,
-    /// A frame counts as lost only once the peer has received a heartbeat that was sent after this time.
+    /// The awaited frame counts as lost only once the peer has received a heartbeat that was sent after this time.
     in_transit: MonotonicTime,
     /// The time at which this site sent the latest heartbeat that the peer has received.
     arrived: MonotonicTime,
@@ -113,9 +118,9 @@ struct FirstMissingFrame {
 }
 
 impl FrameProgress {
-    /// Records the version that the peer reports at the time `now`. `peer` is the id that it
-    /// writes as. `arrived` is the time of this site's latest heartbeat that had arrived there, or 0. The
-    /// clock of this site measures all times, and never goes back.
+    /// Records the version that the peer reports. `peer` is the id that it writes as. `arrived` is the time of this
+    /// site's latest heartbeat that had arrived there, or 0. The clock of this site measures all times, and never goes
+    /// back.
     ///
     /// A new incarnation of the peer resets all progress, including the confirmed position.
     pub(crate) fn record_version(
@@ -123,7 +128,6 @@ impl FrameProgress {
         peer: ReplicaId,
         version: &Version,
         arrived: MonotonicTime,
-        now: MonotonicTime,
     ) {
         if self.incarnation != Some(peer) {
             // After a start the peer may have less than before.
@@ -136,9 +140,7 @@ impl FrameProgress {
         self.arrived = self.arrived.max(arrived);
         if !self.version.includes(version) {
             self.version.join(version);
-            self.last_progress = now;
             self.in_flight = 0;
-            self.in_transit = self.sent;
         }
     }
 
@@ -147,14 +149,17 @@ impl FrameProgress {
         self.next_own = self.confirmed;
         self.next_relayed = self.confirmed;
         self.in_flight = 0;
+        self.is_dequeued = false;
     }
 
     /// Records that frames are still queued on the link. Heartbeats overtake queued frames, so they do not prove a
     /// loss.
     pub(crate) const fn on_queued(&mut self, now: MonotonicTime) {
         self.sent = now;
-        self.in_transit = now;
-        self.last_progress = now;
+        if !self.is_dequeued {
+            self.in_transit = now;
+            self.last_progress = now;
+        }
     }
 
     /// Returns all changes that the peer has reported.
@@ -190,7 +195,7 @@ impl FrameProgress {
     }
 
     /// Passes the frames to `send` that are to be sent now: at most `limit` bytes and one frame more. Returns
-    /// their size.
+    /// their size. The link's queue must have no earlier frames.
     ///
     /// # Errors
     /// [`UnreadableFrame`] if a frame in the WAL cannot be read. Frames before the WAL's beginning are skipped.
@@ -210,17 +215,11 @@ impl FrameProgress {
             wal.end()
         );
 
-        let timeout = RESEND_AFTER + self.in_flight as u64 / BYTES_PER_MS;
-        if self.confirmed == wal.end() {
-            self.last_progress = now;
-        } else if now.since(self.last_progress) >= timeout && self.arrived > self.in_transit {
-            debug!(peer = ?self.incarnation, from = %self.confirmed, "resending unconfirmed frames");
-            self.rewind();
-            self.last_progress = now;
-        }
-
+        self.rewind_if_lost(wal.end(), now);
         self.next_own = self.next_own.max(self.confirmed);
         self.next_relayed = self.next_relayed.max(self.confirmed);
+        self.is_dequeued = self.next_own.min(self.next_relayed) > self.confirmed;
+
         let mut size = 0;
         while size < limit && self.in_flight + size < WINDOW {
             let Some(frame) = self.next_frame(wal, me, now, &mut reads_left)? else {
@@ -231,10 +230,7 @@ impl FrameProgress {
         }
 
         if size > 0 {
-            if self.in_flight == 0 {
-                self.in_transit = now;
-            }
-            self.sent = now;
+            self.on_queued(now);
         }
         self.in_flight += size;
         self.is_reading = reads_left == 0;
@@ -244,6 +240,21 @@ impl FrameProgress {
             self.last_progress = now;
         }
         Ok(size)
+    }
+
+    /// Rewinds if the peer has lacked the awaited frame for too long, although a later heartbeat has reached it. The WAL
+    /// ends at `end`.
+    fn rewind_if_lost(&mut self, end: WalOffset, now: MonotonicTime) {
+        let timeout = RESEND_AFTER + self.in_flight as u64 / BYTES_PER_MS;
+        if self.awaited != self.confirmed || self.confirmed == end {
+            self.awaited = self.confirmed;
+            self.last_progress = now;
+            self.in_transit = self.sent;
+        } else if now.since(self.last_progress) >= timeout && self.arrived > self.in_transit {
+            debug!(peer = ?self.incarnation, from = %self.confirmed, "resending unconfirmed frames");
+            self.rewind();
+            self.last_progress = now;
+        }
     }
 
     /// Advances the confirmed position over the frames that the peer has. Returns what is left of [`MAX_READS`].
@@ -408,7 +419,7 @@ mod tests {
         }
 
         /// Receives a heartbeat of a peer that has this many frames.
-        fn receive_report(&mut self, frames: usize, arrived: u64, now: u64) {
+        fn receive_report(&mut self, frames: usize, arrived: u64) {
             let last = self.wal.memory.frames[..frames].last();
             let version = last
                 .map(|(frame, _)| Version::up_to(frame.incarnation, frame.last))
@@ -417,7 +428,6 @@ mod tests {
                 ReplicaId::new("tokyo".into(), 1),
                 &version,
                 MonotonicTime(arrived),
-                MonotonicTime(now),
             );
         }
 
@@ -448,7 +458,7 @@ mod tests {
     fn a_frame_is_sent_once_however_long_it_takes_and_again_if_it_was_lost() {
         let mut link = Link::with_frames(1);
         let mut call = |now: u64, arrived: u64| {
-            link.receive_report(0, arrived, now);
+            link.receive_report(0, arrived);
             link.send(now)
         };
         // Heartbeats that were sent after the frame arrive after it.
@@ -460,14 +470,39 @@ mod tests {
     }
 
     #[test]
+    fn a_lost_frame_is_sent_again_however_busy_both_sites_are() {
+        for has_backlogs in [false, true] {
+            let mut link = Link::default();
+            let mut paris = store("paris", 1);
+            let tokyo = ReplicaId::new("tokyo".into(), 1);
+
+            let sends_again = |tick: &u64| {
+                let now = MonotonicTime(100 * tick);
+                let frame = write(&mut paris, "INCR k").remove(0);
+                link.wal.append(frame, now);
+                let own_writes = Version::up_to(tokyo, *tick);
+                link.peer
+                    .record_version(tokyo, &own_writes, now.before(100));
+
+                let sent = link.send(now.0);
+                if has_backlogs {
+                    link.peer.on_queued(now);
+                }
+                sent > 1
+            };
+            assert_eq!((1..100).find(sends_again), Some(1 + RESEND_AFTER / 100));
+        }
+    }
+
+    #[test]
     fn a_frame_that_heartbeats_overtake_is_neither_sent_nor_read_again() {
         let mut link = Link::with_frames(1);
-        link.receive_report(0, 0, 100);
+        link.receive_report(0, 0);
         assert_eq!(link.send(100), 1);
         link.wal.reads = 0;
         for now in (200..=60_000).step_by(100) {
             link.peer.on_queued(MonotonicTime(now));
-            link.receive_report(0, now, now);
+            link.receive_report(0, now);
             link.peer.skip_confirmed(&mut link.wal).unwrap();
         }
         assert_eq!((link.send(70_000), link.wal.reads), (0, 0));
@@ -476,7 +511,7 @@ mod tests {
     #[test]
     fn a_long_wal_is_read_in_parts_without_waiting_between_them() {
         let mut link = Link::with_frames(3 * MAX_READS);
-        link.receive_report(3 * MAX_READS, 0, 1);
+        link.receive_report(3 * MAX_READS, 0);
         let mut calls = 1;
         while link.send(1) > 0 || link.peer.is_reading() {
             calls += 1;
@@ -495,7 +530,7 @@ mod tests {
                 .append(write(&mut store, &command).remove(0), MonotonicTime::ZERO);
         }
 
-        link.receive_report(10, 0, 1);
+        link.receive_report(10, 0);
         assert_eq!((link.send(1), link.wal.reads), (0, 4));
         assert!(link.peer.is_reading());
     }
@@ -504,7 +539,7 @@ mod tests {
     fn a_slow_search_of_a_long_wal_does_not_begin_again() {
         let mut link = Link::with_frames(20 * MAX_READS);
         assert!((1..100).any(|call| {
-            link.receive_report(0, 200 * call, 200 * call);
+            link.receive_report(0, 200 * call);
             link.send(200 * call) > 0
         }));
     }
@@ -512,11 +547,11 @@ mod tests {
     #[test]
     fn after_a_new_connection_only_frames_that_the_peer_may_lack_are_read() {
         let mut link = Link::with_frames(100);
-        link.receive_report(90, 0, 1);
+        link.receive_report(90, 0);
         assert_eq!(link.send(1), 10);
         link.wal.reads = 0;
         link.peer.rewind();
-        link.receive_report(90, 0, 2);
+        link.receive_report(90, 0);
         assert_eq!(link.send(2), 10);
         assert!(link.wal.reads < 50, "{} reads", link.wal.reads);
     }

@@ -43,7 +43,7 @@ impl Content {
     pub(super) fn record_stored(&mut self, version: &Version, now: Now) {
         let incarnation = ReplicaId::new(NodeName::new(ON_SHARED_LOG), self.incarnation);
         self.progress
-            .record_version(incarnation, version, now.monotonic, now.monotonic);
+            .record_version(incarnation, version, now.monotonic);
     }
 
     /// Records changes that were read in the shared log or in its snapshot.
