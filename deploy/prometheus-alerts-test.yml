@@ -291,6 +291,7 @@ tests:
   - interval: 1m
     input_series:
       - { series: 'quipu_config_drift{instance="paris", check="peers"}', values: "0 1x20" }
+      - { series: 'quipu_config_drift{instance="paris", check="settings"}', values: "0 1x20" }
       - { series: 'quipu_config_drift{instance="paris", check="modes"}', values: "0 1x20" }
       - { series: 'quipu_config_drift{instance="paris", check="users"}', values: "0 1x20" }
       - { series: 'quipu_config_drift{instance="paris", check="failover"}', values: "0 1x20" }
@@ -307,6 +308,14 @@ tests:
             exp_annotations:
               summary: A peer of paris belongs to another cluster
               description: The two clusters share no data, and a site without a majority of its peers decides nothing. Start the stray server with an empty data directory. quipu doctor names it.
+      - { eval_time: 1m, alertname: QuipuSettingsDiffer }
+      - eval_time: 20m
+        alertname: QuipuSettingsDiffer
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: paris, check: settings }
+            exp_annotations:
+              summary: The settings in effect at paris differ from its file
+              description: The next restart changes them, or fails. quipu doctor names each setting. Restart one site at a time to follow the file, or correct the file.
       - { eval_time: 1m, alertname: QuipuModesDiffer }
       - eval_time: 20m
         alertname: QuipuModesDiffer
@@ -322,7 +331,7 @@ tests:
           - exp_labels: { severity: warning, instance: paris, check: users }
             exp_annotations:
               summary: The users at paris differ from its settings
-              description: An old password may still be valid. Send ACL LOAD to follow the file, or ACL SAVE to keep the users. quipu doctor names them.
+              description: An old password may still be valid. Send ACL LOAD to follow the file, or put the lines of ACL LIST into it to keep the users. quipu doctor names them.
       - { eval_time: 1m, alertname: QuipuFailoverIgnored }
       - eval_time: 20m
         alertname: QuipuFailoverIgnored

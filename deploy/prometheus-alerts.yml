@@ -51,6 +51,13 @@ groups:
         annotations:
           summary: "A peer of {{ $labels.instance }} belongs to another cluster"
           description: The two clusters share no data, and a site without a majority of its peers decides nothing. Start the stray server with an empty data directory. quipu doctor names it.
+      - alert: QuipuSettingsDiffer
+        expr: quipu_config_drift{check="settings"} == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The settings in effect at {{ $labels.instance }} differ from its file"
+          description: The next restart changes them, or fails. quipu doctor names each setting. Restart one site at a time to follow the file, or correct the file.
       - alert: QuipuModesDiffer
         expr: quipu_config_drift{check="modes"} == 1
         for: 15m
@@ -64,7 +71,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The users at {{ $labels.instance }} differ from its settings"
-          description: An old password may still be valid. Send ACL LOAD to follow the file, or ACL SAVE to keep the users. quipu doctor names them.
+          description: An old password may still be valid. Send ACL LOAD to follow the file, or put the lines of ACL LIST into it to keep the users. quipu doctor names them.
       - alert: QuipuFailoverIgnored
         expr: quipu_config_drift{check="failover"} == 1 unless on (instance) quipu_election_awaits_voters == 1
         for: 15m

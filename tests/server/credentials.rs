@@ -151,6 +151,86 @@ fn only_a_changed_file_replaces_the_users() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
+fn no_damaged_file_locks_the_cluster_out() {
+    const USERS: &str = "user default off\nuser admin on >pw ~* &* +@all\nuser app on >pw +get\n";
+    let dirs = [temp_dir(), temp_dir()];
+    let [first, second] = dirs.each_ref().map(|dir| write(dir, "users.acl", USERS));
+    let paris = Site::start("paris", &format!("--aclfile {}", first.display()));
+    let options = format!(
+        "--site tokyo --data data --peer 127.0.0.1:{} --aclfile users.acl",
+        paris.port
+    );
+    let port = free_port();
+    let start = || spawn_server(&dirs[1], &format!("{options} --port {port}"));
+    let join = || {
+        let tokyo = start();
+        let mut client = tokyo.client(port);
+        client.expect(&[("AUTH admin pw", "+OK")]);
+        client.until("SETNX joined 1", |reply| reply.starts_with(':'));
+        (tokyo, client)
+    };
+
+    let damaged = [
+        "",
+        "\n\n",
+        "# users\n",
+        "user default off\n",
+        "user default off\nuser admin on >p",
+        "user default off\nuser admin on >pw ~* &* +@a",
+        "user default off\nuser admin off >pw +@all\nuser app off >pw\n",
+        "user default off\nuser app on >pw +@all -@dangerous\n",
+        "user app on >pw +get\n",
+    ];
+    let (tokyo, mut client) = join();
+    for text in damaged {
+        fs::write(&second, text).unwrap();
+        let reply = client.call("ACL LOAD");
+        assert!(reply.contains("no change to the previously"), "{reply}");
+    }
+    fs::write(&second, "").unwrap();
+    assert!(client.call("INFO safety").contains("cannot be applied"));
+    assert_eq!(tokyo.stop(), Some(0));
+
+    for text in damaged {
+        fs::write(&second, text).unwrap();
+        let tokyo = start();
+        assert!(tokyo.until_exited().is_some_and(|code| code != 0), "{text}");
+        assert!(tokyo.log().contains("users.acl"), "{}", tokyo.log());
+        assert!(can_log_in(&paris, "admin pw") && can_log_in(&paris, "app pw"));
+    }
+
+    // An ordinary edit still applies, even one that removes a user.
+    fs::write(&second, "user default off\nuser admin on >pw ~* &* +@all\n").unwrap();
+    let _tokyo = join();
+    wait_for("the edit", || (!can_log_in(&paris, "app pw")).then_some(()));
+}
+
+#[test]
+#[ignore = "slow: starts many processes"]
+fn a_new_site_locks_no_cluster_out_and_rescues_one_without_logins() {
+    let dir = temp_dir();
+    let start = |name: &str, users: &str, options: &str| {
+        let file = write(&dir, name, users);
+        Site::start(name, &format!("--aclfile {} {options}", file.display()))
+    };
+
+    let paris = Site::start("paris", "");
+    paris.client().expect(&[("SET k 1", "+OK")]);
+    let peer = format!("--peer 127.0.0.1:{}", paris.port);
+    let tokyo = start("tokyo", "user default off\n", &peer);
+    tokyo.process.until_logged("no user who can log in");
+    for site in [&paris, &tokyo] {
+        site.client().expect(&[("GET k", "\"1\"")]);
+    }
+
+    let oslo = start("oslo", "user default off\n", "");
+    let peer = format!("--peer 127.0.0.1:{}", oslo.port);
+    let _lima = start("lima", "user default off\nuser a on >pw +@all\n", &peer);
+    wait_for("the users", || can_log_in(&oslo, "a pw").then_some(()));
+}
+
+#[test]
 fn a_restored_site_brings_no_deleted_user_back() {
     let dir = temp_dir();
     let users = "user default on nopass ~* &* +@all\nuser leaver on >pw\n";

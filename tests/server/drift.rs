@@ -157,12 +157,109 @@ fn users_are_compared_with_the_present_file() {
     assert_eq!(metric(&site, "users"), 0);
 
     site.client().expect(&[("ACL SETUSER guest on", "+OK")]);
-    until_reported(&site, "users", "differ from `users.acl`: guest");
-    site.client().expect(&[("ACL SAVE", "+OK")]);
+    // The server may be unable to write the file.
+    let report = until_reported(&site, "users", "differ from `users.acl`: guest");
+    assert!(report.contains("ACL LIST") && !report.contains("ACL SAVE"));
+    let lines = site.client().request("ACL LIST").flatten().unwrap();
+    fs::write(&file, lines.join(&b'\n')).unwrap();
     assert_eq!(metric(&site, "users"), 0);
 
     fs::write(&file, "app on").unwrap();
     until_reported(&site, "users", "the ACL file is unreadable or invalid");
+}
+
+/// Starts a site with a configuration file. Returns it with a function that replaces the file.
+fn start_with_file(name: &str, text: &str, flags: &str) -> (Site, impl Fn(&str) + use<>) {
+    let dir = temp_dir();
+    let file = dir.path().join("quipu.conf");
+    let write = move |text: &str| {
+        let new = file.with_extension("new");
+        fs::write(&new, text).unwrap();
+        fs::rename(&new, &file).unwrap();
+    };
+    write(text);
+    let options = format!("--config quipu.conf {flags}");
+    (Site::start_in(dir, name, &options), write)
+}
+
+/// Waits until exactly these settings are reported. Returns the report.
+fn until_differing(site: &Site, names: &[&str]) -> String {
+    site.client().until("INFO safety", |info| {
+        let is_named = |name: &&str| info.contains(&format!("_problem:`{name}`"));
+        info.matches(":settings").count() == names.len() && names.iter().all(is_named)
+    })
+}
+
+#[test]
+#[ignore = "slow: waits in real time"]
+fn each_setting_of_the_present_file_is_compared_with_its_value_in_effect() {
+    let first = "maxmemory 2gb\nconsistency strong cart:=local\ntimeout 0\nmaxclients 50\n";
+    let (mut site, write) = start_with_file("paris", first, "--maxclients 60");
+
+    // Another spelling, a default and an overridden line change nothing.
+    write(
+        "maxmemory 2048\nconsistency strong,cart:=local\nmaxclients 70\nslowlog-max-len 128\nfsync always\n",
+    );
+    until_differing(&site, &["fsync"]);
+
+    let second = "maxmemory 1gb\nconsistency strong\nsecret hunter2\nrename-command keys \"\"\n";
+    write(second);
+    let names = ["consistency", "maxmemory", "rename-command", "secret"];
+    assert!(!until_differing(&site, &names).contains("hunter2"));
+    let problem = "`consistency` is `strong` in the configuration file, but `strong cart:=local`";
+    until_reported(&site, "settings", problem);
+
+    site.client().expect(&[
+        ("CONFIG SET maxmemory 1024mb lua-time-limit 9", "+OK"),
+        ("CONFIG SET notify-keyspace-events KEA", "+OK"),
+    ]);
+    write(&format!("{second}notify-keyspace-events KEA\n"));
+    let names = [names[0], names[2], names[3], "busy-reply-threshold"];
+    until_differing(&site, &names);
+
+    site.stop();
+    site.restart();
+    site.client().expect(&[
+        ("CONFIG SET timeout 5 maxmemory 3gb", "+OK"),
+        ("CONFIG SET maxmemory 1gb", "+OK"),
+    ]);
+    until_differing(&site, &["timeout"]);
+    site.client().expect(&[("CONFIG REWRITE", "+OK")]);
+    until_differing(&site, &[]);
+
+    for (text, cause) in [
+        ("hunter2\n", "line 1 is invalid"),
+        ("fsync hunter2\n", "the value of `fsync` is invalid"),
+    ] {
+        write(text);
+        let info = site.client().until("INFO safety", |it| it.contains(cause));
+        assert!(!info.contains("hunter2"), "{info}");
+    }
+}
+
+#[test]
+#[ignore = "slow: waits in real time"]
+fn a_new_peer_is_in_effect_once_it_is_a_member_and_a_removed_one_is_not() {
+    let [own, other] = [free_ports(1), free_ports(1)];
+    let (paris, write) = start_with_file("paris", "timeout 0\n", &format!("--port {own}"));
+    write(&format!("peer 127.0.0.1:{own} 127.0.0.1:{other}\n"));
+    until_differing(&paris, &["peer"]);
+
+    let peer = format!("peer 127.0.0.1:{own}\n");
+    let (tokyo, write) = start_with_file("tokyo", &peer, &format!("--port {other}"));
+    until_differing(&paris, &[]);
+    write("timeout 0\n");
+    until_differing(&tokyo, &["peer"]);
+}
+
+#[test]
+#[ignore = "slow: waits in real time"]
+fn user_lines_are_compared_as_they_are_now() {
+    let (site, write) = start_with_file("paris", "user app on >pw\n", "");
+    write("user app on >pw\nuser guest on\n");
+    until_reported(&site, "users", "differ from the `user` lines: guest");
+    site.client().expect(&[("ACL SETUSER guest on", "+OK")]);
+    assert_eq!(metric(&site, "users"), 0);
 }
 
 #[test]

@@ -121,6 +121,14 @@ pub use shell::shell_quote;
 pub use slots::{Range, format_ranges, numbers, slot};
 use tasks::{essential, spawn};
 
+/// Checks the text of an ACL file. `name` identifies it in the error.
+///
+/// # Errors
+/// The messages about all invalid lines.
+pub fn check_users(name: &str, text: &str) -> Result<(), impl std::error::Error + use<>> {
+    acl::file::parse(catalog(), name, text).map(drop)
+}
+
 /// Information about a server that has started listening.
 #[derive(Clone, Debug)]
 pub struct Ready {

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use quipu_store::ErrorReply;
 
+use super::lockout::Lockout;
+
 /// An error that leaves the users as they were.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UserError {
@@ -14,6 +16,11 @@ pub(crate) enum UserError {
     /// Some lines of an ACL file or of the configuration are invalid.
     #[error("{}", .0.iter().map(ToString::to_string).collect::<String>())]
     Invalid(Vec<LineError>),
+    /// The source with this name would lock the operators out of all sites.
+    #[error(
+        "{0} would leave all sites with {1}: restore the file, or add a line such as `user admin on >PASSWORD ~* &* +@all`. "
+    )]
+    Lockout(String, Lockout),
     /// Another server holds the range by now.
     #[error("the range has moved to another server")]
     RangeMoved,

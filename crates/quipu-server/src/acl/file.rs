@@ -52,7 +52,16 @@ impl UserSource {
             return Self::file(catalog, path);
         }
 
-        let kind = if config.file.is_none() && config.users.is_empty() {
+        Self::lines(catalog, config, &config.users)
+    }
+
+    /// Parses a version of the `user` lines of a configuration.
+    pub(crate) fn lines(
+        catalog: &'static Catalog,
+        config: &Config,
+        text: &str,
+    ) -> Result<Self, UserError> {
+        let kind = if config.file.is_none() && text.is_empty() {
             UserSourceKind::None
         } else {
             UserSourceKind::Lines
@@ -60,8 +69,8 @@ impl UserSource {
         Ok(Self {
             kind,
             name: "the `user` lines".to_owned(),
-            text: config.users.clone(),
-            users: parse(catalog, "`user` line", &config.users)?,
+            text: text.to_owned(),
+            users: parse(catalog, "`user` line", text)?,
         })
     }
 
@@ -103,7 +112,7 @@ impl AppliedSource {
 }
 
 /// Parses `user` lines. `name` identifies their source in errors. Fails with the errors of all invalid lines.
-fn parse(
+pub(crate) fn parse(
     catalog: &'static Catalog,
     name: &str,
     text: &str,

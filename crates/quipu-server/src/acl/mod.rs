@@ -6,11 +6,12 @@
 //!
 //! - `user.rs`: passwords and rules. `selector.rs`: permissions. `catalog.rs`: the commands in rules.
 //! - `file.rs`: the ACL file and `user` lines. `log.rs`: the latest denials. `renames.rs`: `rename-command`.
-//! - `error.rs`: the errors of reading and changing users.
+//! - `lockout.rs`: the files that must not replace the users. `error.rs`: the errors of reading and changing users.
 
 mod catalog;
 mod error;
 pub(crate) mod file;
+pub(crate) mod lockout;
 mod log;
 mod renames;
 mod selector;

@@ -82,6 +82,11 @@ impl User {
         self.is_on && self.needs_no_password
     }
 
+    /// Returns true if the user is enabled, and accepts some password.
+    pub(super) const fn can_log_in(&self) -> bool {
+        self.is_on && (self.needs_no_password || !self.passwords.is_empty())
+    }
+
     pub(crate) const fn is_on(&self) -> bool {
         self.is_on
     }

@@ -13,11 +13,11 @@ pub(crate) mod secrets;
 pub(crate) mod service;
 pub(crate) mod url;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::{fmt, io};
 
 use quipu_site::Role;
 use quipu_store::{Mode, Policy};
@@ -179,6 +179,24 @@ pub struct SettingsFile {
     pub path: PathBuf,
     /// False if some `user` lines come from an included file or from flags.
     pub has_all_users: bool,
+    /// False if it includes or is a pipe, whose second reading would block.
+    pub(crate) is_regular: bool,
+    /// Its values at the start. Settings that a flag or a variable overrides have no entry.
+    pub(crate) values: FileValues,
+    /// The flags of the start, which a further reading needs.
+    pub(crate) flags: Vec<(String, String)>,
+    pub(crate) read_text: fn(&Path) -> io::Result<String>,
+}
+
+/// The values that a file gives to each setting, by name. A setting without a line has an empty list.
+pub(crate) type FileValues = BTreeMap<&'static str, Vec<String>>;
+
+/// The history of a setting that `CONFIG SET` has changed.
+pub(crate) struct ChangedSetting {
+    /// The value before the first change, as a file would have it.
+    pub(crate) original: String,
+    /// The argument of the latest change.
+    pub(crate) given: String,
 }
 
 /// The treatment of the previous site when a data directory is reused under a new name.
@@ -473,8 +491,8 @@ pub(crate) struct Tunables {
     pub(crate) source_password: String,
     /// The values of Redis's directives that are only stored.
     pub(crate) stored: BTreeMap<String, String>,
-    /// The names of the settings that clients have changed.
-    pub(crate) changed: BTreeSet<String>,
+    /// The settings that clients have changed, by their names in the table.
+    pub(crate) changed: BTreeMap<String, ChangedSetting>,
 }
 
 impl Default for Tunables {
@@ -496,7 +514,7 @@ impl Default for Tunables {
             source_user: String::new(),
             source_password: String::new(),
             stored: BTreeMap::new(),
-            changed: BTreeSet::new(),
+            changed: BTreeMap::new(),
         }
     }
 }

@@ -15,6 +15,7 @@ use crate::replication::relay::relay_all;
 use crate::replication::{handshake, probe, shared_log};
 use crate::server::eviction::{enforce_maxmemory, is_eviction_blocked};
 use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
+use crate::settings::comparison::FileComparison;
 use crate::shard::saves::{chunk_queue, write_rdb};
 use crate::shard::{Shard, ShardHost};
 use crate::tasks::{TICK, essential, spawn};
@@ -38,13 +39,14 @@ const BYTES_PER_MICROSECOND: u128 = 256;
 /// The interval at which a task retries while eviction is held back.
 const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 
-/// The interval at which the files of certificates and secrets are checked for changes.
+/// The interval at which the files of certificates, secrets and settings are checked for changes.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Spawns all background tasks of a server that has just started.
 pub(crate) fn spawn_all(server: &ServerHandle, opened: Vec<OpenedShard>) {
     spawn(essential(reload_certificates(Rc::clone(server))));
     spawn(essential(reload_secrets(Rc::clone(server))));
+    spawn(essential(compare_settings(Rc::clone(server))));
     spawn(essential(probe::probe_all(Rc::clone(server))));
     spawn(essential(ownership::watch_for_split(Rc::clone(server))));
 
@@ -251,6 +253,15 @@ async fn reload_certificates(server: ServerHandle) {
                 .logger
                 .notice("TLS: the certificates were reloaded");
         }
+    }
+}
+
+/// Keeps comparing the configuration file with the settings in effect.
+async fn compare_settings(server: ServerHandle) {
+    let mut comparison = FileComparison::default();
+    loop {
+        sleep(delay(RELOAD_INTERVAL)).await;
+        comparison.update(&mut server.borrow_mut());
     }
 }
 

@@ -4,6 +4,9 @@
 //! its source at startup only if the operator has changed it. Otherwise every restart would undo the changes made at
 //! other sites. To detect a change, the store records the source that each site has last *applied*, and the *latest*
 //! source that any site has loaded or saved.
+//!
+//! No source may cause a [`Lockout`]. A start then fails. If the site learns its cluster's users only later, it keeps
+//! those, and reports drift.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,8 +17,9 @@ use quipu_site::Site;
 
 use super::Server;
 use crate::acl::file::{self, UserSource, UserSourceKind};
-use crate::acl::{DEFAULT, User, UserError, stored_users};
-use crate::config::files;
+use crate::acl::lockout::{self, Lockout};
+use crate::acl::{Catalog, DEFAULT, User, UserError, Users, stored_users};
+use crate::config::{Config, files};
 use crate::registry::Client;
 
 /// The configured users of a range that has not applied them yet, because it has no data or cannot write.
@@ -26,8 +30,8 @@ pub(super) struct Pending {
 }
 
 impl Pending {
-    /// Returns true if the configured users must replace the stored ones.
-    fn must_replace_stored(&self, site: &Site) -> bool {
+    /// Returns true if the configured users are meant to replace the stored ones.
+    fn is_change(&self, catalog: &'static Catalog, site: &Site, config: &Config) -> bool {
         let source = &self.source;
         if site.is_read_replica() {
             return false;
@@ -42,23 +46,71 @@ impl Pending {
                 })
             }
             (_, Some(applied)) => !applied.matches(source) && !file::is_latest(site, source),
-            (_, None) if self.is_new => !file::has_users(site),
+            // The site that has created the cluster may have had a damaged file.
+            (_, None) if self.is_new => {
+                let has_login = |users| Users::new(catalog, users, config).has_login();
+                let is_rescue =
+                    !has_login(stored_users(catalog, site)) && has_login(source.users.clone());
+                !source.users.is_empty() && (!file::has_users(site) || is_rescue)
+            }
             (_, None) => !file::is_latest(site, source),
         }
     }
 
+    /// Returns the lockout that the configured users would cause as a change.
+    fn lockout(&self, catalog: &'static Catalog, site: &Site, config: &Config) -> Option<Lockout> {
+        // The first users of a new cluster can be any.
+        let is_new_cluster = self.is_new && site.keyspace_stats().keys == 0;
+        let applies = !is_new_cluster && self.is_change(catalog, site, config);
+        applies.then(|| find_lockout(catalog, site, config, &self.source))?
+    }
+
     /// Returns the configured users if they are in effect until the range can store them, or `None` if the stored ones
     /// are.
-    pub(super) fn provisional_users(&self, site: &Site) -> Option<&BTreeMap<String, User>> {
-        (site.is_loading() || self.must_replace_stored(site)).then_some(&self.source.users)
+    pub(super) fn provisional_users(
+        &self,
+        catalog: &'static Catalog,
+        site: &Site,
+        config: &Config,
+    ) -> Option<&BTreeMap<String, User>> {
+        let is_in_effect = site.is_loading()
+            || self.is_change(catalog, site, config)
+                && self.lockout(catalog, site, config).is_none();
+        is_in_effect.then_some(&self.source.users)
     }
+}
+
+/// Returns the lockout that a source would cause. The first users of a single server can be any.
+pub(super) fn find_lockout(
+    catalog: &'static Catalog,
+    site: &Site,
+    config: &Config,
+    source: &UserSource,
+) -> Option<Lockout> {
+    if !file::has_users(site) && site.members().len() <= 1 {
+        return None;
+    }
+    lockout::find(catalog, stored_users(catalog, site), &source.users, config)
 }
 
 impl Server {
     /// Reads the configured users for a range that has just been opened, and applies them once it can store them.
-    /// Until then, [`Pending::provisional_users`] decides which users are in effect.
+    /// Until then, [`Pending::provisional_users`] decides which users are in effect. Fails if they are invalid, or would
+    /// cause a lockout.
     pub(crate) fn load_configured_users(&mut self, range: u16) -> Result<(), UserError> {
         let source = UserSource::of(self.acl.catalog(), &self.global.config)?;
+        let Some(site) = self.shards.get(range).map(|shard| shard.host.site()) else {
+            return Ok(());
+        };
+        let pending = Pending {
+            source,
+            is_new: site.is_loading(),
+        };
+
+        let source = &pending.source;
+        if let Some(lockout) = pending.lockout(self.acl.catalog(), site, &self.global.config) {
+            return Err(UserError::Lockout(source.name.clone(), lockout));
+        }
         if source.kind == UserSourceKind::File
             && source.users.is_empty()
             && range == self.shards.first().range()
@@ -68,14 +120,6 @@ impl Server {
                 source.name
             ));
         }
-
-        let Some(shard) = self.shards.get(range) else {
-            return Ok(());
-        };
-        let pending = Pending {
-            source,
-            is_new: shard.host.site().is_loading(),
-        };
 
         self.pending_users.insert(range, pending);
         self.reload_users();
@@ -161,13 +205,17 @@ impl Server {
             .ok_or(UserError::RangeMoved)?
             .host
             .site();
+        let (catalog, config) = (self.acl.catalog(), &self.global.config);
         let source = &pending.source;
 
         if site.is_read_replica() {
             return Ok(());
         }
 
-        if pending.must_replace_stored(site) {
+        if let Some(lockout) = pending.lockout(catalog, site, config) {
+            return Err(UserError::Lockout(source.name.clone(), lockout));
+        }
+        if pending.is_change(catalog, site, config) {
             self.replace_users(range, source)?;
         } else {
             if pending.is_new && !source.users.is_empty() && !file::is_latest(site, source) {
@@ -182,14 +230,16 @@ impl Server {
         self.propagate_password_change(range)
     }
 
-    /// Replaces all users with those of the ACL file.
+    /// Replaces all users with those of the ACL file, unless that would cause a lockout.
     pub(crate) fn load_acl_file(&mut self, range: u16, path: &Path) -> Result<(), UserError> {
         let source = UserSource::file(self.acl.catalog(), path)?;
-        if self
-            .shards
-            .get(range)
-            .is_some_and(|shard| !shard.host.site().is_loading())
+        if let Ok(site) = self.site(range)
+            && !site.is_loading()
         {
+            let config = &self.global.config;
+            if let Some(lockout) = find_lockout(self.acl.catalog(), site, config, &source) {
+                return Err(UserError::Lockout(source.name, lockout));
+            }
             self.pending_users.remove(&range);
         }
         self.replace_users(range, &source)
@@ -253,6 +303,7 @@ impl Server {
     /// Records that the configuration file now has these `user` lines.
     pub(crate) fn record_user_lines(&mut self, text: String) {
         self.global.config.users.clone_from(&text);
+        self.drift.user_lines = None;
         let source = UserSource::saved(UserSourceKind::Lines, text);
         for range in self.shards.ranges() {
             self.record_latest(range, &source);

@@ -87,7 +87,7 @@ pub(crate) struct Server {
     /// The configured users of each range that has not applied them yet.
     pending_users: BTreeMap<u16, configured_users::Pending>,
     sentinel: Sentinel,
-    drift: DriftWatch,
+    pub(crate) drift: DriftWatch,
 }
 
 /// Values that are fixed when the server starts.

@@ -136,10 +136,11 @@ impl Server {
         shard
             .check_can_write()
             .map_err(|error| UserError::WritesRefused(error.into()))?;
-        if self
-            .pending_users
-            .get(&range)
-            .is_some_and(|pending| pending.provisional_users(shard.host.site()).is_some())
+        let (catalog, config) = (self.acl.catalog(), &self.global.config);
+        let pending = self.pending_users.get(&range);
+        if pending
+            .and_then(|pending| pending.provisional_users(catalog, shard.host.site(), config))
+            .is_some()
         {
             return Err(UserError::WritesRefused(AWAITS_MEMBERS.into()));
         }
@@ -171,9 +172,9 @@ impl Server {
             ..
         } = self;
         let first = shards.first();
-        let provisional_users = pending_users
-            .get(&first.range())
-            .and_then(|pending| pending.provisional_users(first.host.site()));
+        let provisional_users = pending_users.get(&first.range()).and_then(|pending| {
+            pending.provisional_users(acl.catalog(), first.host.site(), &global.config)
+        });
         acl.read(first.host.site(), &global.config, provisional_users);
 
         for shard in shards.iter_mut() {

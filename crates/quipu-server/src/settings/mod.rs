@@ -9,8 +9,9 @@
 //! - `directives.rs`: the directives of Redis that are not in the table.
 //! - `sources.rs`: turns flags, variables and a file into a [`Config`](crate::Config). `layers.rs`: the lines of each.
 //! - `file.rs`, `encoding.rs`: the syntax of the configuration file.
-//! - `running.rs`: reads and changes the settings of a running server.
+//! - `running.rs`: reads and changes the settings of a running server. `comparison.rs`: compares them with the present file.
 
+pub(crate) mod comparison;
 pub mod directives;
 mod encoding;
 mod error;

@@ -31,6 +31,19 @@ pub(crate) fn read(server: &Server, name: &str) -> Option<String> {
         .map(str::to_owned)
 }
 
+/// Returns the current value as the configuration file would have it. There, `maxmemory` is the total of all processes
+/// of the machine.
+pub(crate) fn value_in_file(server: &Server, name: &str) -> Option<String> {
+    let config = &server.global.config;
+    match &config.ranges {
+        Some(holding) if name == "maxmemory" => {
+            let processes = holding.processes.len() as u64;
+            Some(config.max_memory.saturating_mul(processes).to_string())
+        }
+        _ => read(server, name),
+    }
+}
+
 /// Changes a setting. One that cannot change accepts only its current value.
 pub(crate) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), SettingError> {
     if let Some(set) = find(name).and_then(|setting| setting.field.set) {

@@ -15,7 +15,7 @@ use super::setting::{Arity, Privacy, Setting};
 use super::table::{all, find};
 use super::values::{disk_size_warning, memory_warning, peer};
 use crate::config::network::{SharedLog, TlsRule};
-use crate::config::{Config, SettingsFile};
+use crate::config::{Config, FileValues, SettingsFile};
 use crate::storage::files::create_private_dir;
 
 /// The settings for which a container image can set a default, in a variable such as `QUIPU_DEFAULT_PORT`. The ordinary
@@ -56,6 +56,7 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
 
     let mut directives = Directives::sort(&lines, &flags)?;
     warnings.append(&mut directives.warnings);
+    let mut values = file_values(&directives, &lines);
     let mut layers = Layers {
         flags,
         environment: sources.environment(),
@@ -73,6 +74,7 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
         }
     }
     warnings.extend(layers.keep_data_in_volume());
+    values.retain(|name, _| !find(name).is_some_and(|setting| layers.is_overridden(setting)));
 
     let mut config = layers.config()?;
     check_shared_log(config.shared_log.as_ref())?;
@@ -81,8 +83,16 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
     config.more.append(&mut directives.stored);
     config.users = directives.users;
     config.renamed_commands = directives.renamed;
+    let mut paths = lines
+        .iter()
+        .flat_map(|line| &line.file)
+        .chain(&sources.file);
     config.file = sources.file.clone().map(|path| SettingsFile {
         path,
+        is_regular: paths.all(|path| path.is_file()),
+        values,
+        flags: sources.flags.clone(),
+        read_text: sources.read_text,
         has_all_users: lines
             .iter()
             .all(|line| line.name != "user" || line.file == sources.file),
@@ -121,6 +131,38 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
         ));
     }
     Ok(Loaded { config, warnings })
+}
+
+/// Returns the values and the `user` lines that the file of a running server has now.
+pub(super) fn read_again(file: &SettingsFile) -> Result<(FileValues, String), LoadError> {
+    let sources = Sources {
+        flags: file.flags.clone(),
+        variable: &|_| None,
+        file: Some(file.path.clone()),
+        read_text: file.read_text,
+    };
+    let (flags, directive_flags) = sources.split_flags();
+    let mut lines = sources.read_file(&mut Vec::new())?;
+    lines.extend(file::expand_includes(directive_flags, file.read_text)?);
+
+    let directives = Directives::sort(&lines, &flags)?;
+    Ok((file_values(&directives, &lines), directives.users))
+}
+
+/// Returns the values of all settings, and of the two directives that also have an effect.
+fn file_values(directives: &Directives, lines: &[Line]) -> FileValues {
+    let of_setting = |setting: &'static Setting| {
+        let lines = directives.layer.values(setting).into_iter();
+        (setting.name, lines.map(|line| line.value).collect())
+    };
+    let mut values: FileValues = all().map(of_setting).collect();
+
+    let dir = last_value(lines, "dir").map(str::to_owned);
+    values.insert("dir", Vec::from_iter(dir));
+    let renamed = directives.renamed.iter();
+    let renamed = renamed.map(|(old, new)| format!("{old} {new}"));
+    values.insert("rename-command", renamed.collect());
+    values
 }
 
 impl Sources<'_> {
@@ -350,6 +392,10 @@ impl Layers {
         self.by_precedence()
             .iter()
             .find_map(|layer| layer.value(name))
+    }
+
+    fn is_overridden(&self, setting: &Setting) -> bool {
+        !self.flags.values(setting).is_empty() || !self.environment.values(setting).is_empty()
     }
 
     /// Returns the value of a setting in the sources that override the file.

@@ -3,9 +3,10 @@
 use super::{OK, Response, Result, text};
 use crate::acl::UserError;
 use crate::client::session::Session;
+use crate::config::ChangedSetting;
 use crate::metrics::counters::Counters;
 use crate::server::Server;
-use crate::settings::running::{self, read, write};
+use crate::settings::running::{self, read, value_in_file, write};
 use crate::settings::{self, Privacy, SettingError, directives, file};
 
 /// The reason why `CONFIG SET` changes nothing. The texts are those of Redis.
@@ -35,6 +36,11 @@ pub(super) fn get(server: &mut Server, _: &mut Session, patterns: &[&[u8]]) -> R
 /// Changes all settings or none.
 pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
     let legacy_password = server.global.config.legacy_password.clone();
+    let originals: Vec<_> = args
+        .iter()
+        .step_by(2)
+        .map(|name| value_in_file(server, &text(name).to_ascii_lowercase()))
+        .collect();
     let mut before = Vec::new();
     if let Err(error) = change(server, args, &mut before) {
         for (name, old) in before {
@@ -53,14 +59,23 @@ pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resul
         return Err(error.to_string().into());
     }
 
-    for (name, old) in before {
+    let values = args.iter().skip(1).step_by(2).zip(originals);
+    for ((name, old), (given, original)) in before.into_iter().zip(values) {
         if directives::stored_default(&name).is_some() && read(server, &name) != Some(old) {
             server
                 .global
                 .logger
                 .notice(format!("the setting `{name}` has no effect on this server"));
         }
-        server.tunables.changed.insert(name);
+
+        let name = directives::canonical(&name).to_owned();
+        let earlier = server.tunables.changed.remove(&name);
+        let original = earlier.map(|change| change.original).or(original);
+        let change = ChangedSetting {
+            original: original.unwrap_or_default(),
+            given: text(given),
+        };
+        server.tunables.changed.insert(name, change);
     }
     OK
 }
@@ -126,21 +141,6 @@ pub(super) fn resetstat(server: &mut Server, _: &mut Session, range: u16, _: &[&
     OK
 }
 
-/// Returns the value to write to the configuration file. There, `maxmemory` is the total of all processes of the
-/// machine.
-fn value_in_file(server: &Server, name: &str) -> Option<String> {
-    let config = &server.global.config;
-    match &config.ranges {
-        Some(holding) if name == "maxmemory" => Some(
-            config
-                .max_memory
-                .saturating_mul(holding.processes.len() as u64)
-                .to_string(),
-        ),
-        _ => read(server, name),
-    }
-}
-
 /// Writes the settings that clients have changed into the file given by `--config`. Without an ACL file, it also writes
 /// the users if they have changed. It then fails and writes nothing if some come from an included file or a flag.
 pub(super) fn rewrite(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
@@ -151,7 +151,7 @@ pub(super) fn rewrite(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Resu
         .as_ref()
         .ok_or("ERR The server is running without a config file")?;
     let current = |name: &String| Some((name.clone(), value_in_file(server, name)?));
-    let settings: Vec<_> = server.tunables.changed.iter().filter_map(current).collect();
+    let settings: Vec<_> = server.tunables.changed.keys().filter_map(current).collect();
     let users = server.changed_user_lines();
     if users.is_some() && !file.has_all_users {
         return Err("ERR Rewriting config file: the users have changed, but some come from an included file or a flag: \

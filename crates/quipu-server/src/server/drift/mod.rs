@@ -3,7 +3,8 @@
 //! Many settings take effect only once, or belong to the whole cluster. A server can therefore run without an error, and
 //! not do what its file says. [`find`] is the only comparison. The log, `INFO`, the metrics and `quipu doctor` show its result.
 //!
-//! `modes.rs` and `users.rs` compare these two kinds of settings.
+//! `settings/comparison.rs` compares every setting of the present file with the server's own value. The other checks
+//! compare that value with the cluster or with the time. `modes.rs` and `users.rs` have the longer ones.
 
 mod modes;
 mod users;
@@ -21,7 +22,7 @@ use crate::net::validity::{CertificatePurpose, CertificateValidity};
 /// The interval at which the log is brought up to date.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The time for which a difference must last before it is logged, if every start can cause it.
+/// The time for which a difference must last before it is logged, if every start or update of a file can cause it.
 const SETTLING_TIME: Duration = Duration::from_secs(5);
 
 const SECONDS_PER_DAY: i64 = 86_400;
@@ -32,6 +33,7 @@ const RENEWAL_PERIOD: i64 = 30 * SECONDS_PER_DAY;
 /// A subject of the comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Check {
+    Settings,
     Peers,
     Modes,
     Users,
@@ -41,7 +43,8 @@ pub(crate) enum Check {
 }
 
 impl Check {
-    pub(crate) const ALL: [Self; 6] = [
+    pub(crate) const ALL: [Self; 7] = [
+        Self::Settings,
         Self::Peers,
         Self::Modes,
         Self::Users,
@@ -53,6 +56,7 @@ impl Check {
     /// Returns the name in `INFO`, in metrics and in the report of `quipu doctor`.
     pub(crate) const fn name(self) -> &'static str {
         match self {
+            Self::Settings => "settings",
             Self::Peers => "peers",
             Self::Modes => "modes",
             Self::Users => "users",
@@ -65,7 +69,7 @@ impl Check {
     /// Returns the time for which a difference must last before it is logged.
     fn settling_time(self) -> Duration {
         match self {
-            Self::Modes | Self::Users | Self::Failover => delay(SETTLING_TIME),
+            Self::Settings | Self::Modes | Self::Users | Self::Failover => delay(SETTLING_TIME),
             Self::Peers | Self::Certificate | Self::Ids => Duration::ZERO,
         }
     }
@@ -82,7 +86,7 @@ pub(crate) struct Drift {
 }
 
 impl Drift {
-    fn new(check: Check, problem: impl Into<String>, cure: impl Into<String>) -> Self {
+    pub(crate) fn new(check: Check, problem: impl Into<String>, cure: impl Into<String>) -> Self {
         Self {
             check,
             problem: problem.into(),
@@ -93,7 +97,11 @@ impl Drift {
 
 /// The state that the comparison keeps.
 #[derive(Default)]
-pub(super) struct DriftWatch {
+pub(crate) struct DriftWatch {
+    /// The differences between the configuration file and the settings in effect, at the latest reading of that file.
+    pub(crate) settings: Vec<Drift>,
+    /// The `user` lines at that reading.
+    pub(crate) user_lines: Option<String>,
     users: users::LatestComparison,
     /// The differences of the latest round, each with the monotonic time since which it exists, or `None` once logged.
     known: BTreeMap<Drift, Option<u64>>,
@@ -107,7 +115,7 @@ pub(crate) fn find(server: &Server) -> Vec<Drift> {
     let validities = server.certificates.validities();
     let now = (wall() / 1000).cast_signed();
 
-    let mut all = Vec::new();
+    let mut all = server.drift.settings.clone();
     all.extend(foreign_peers(site));
     all.extend(modes::compare(server));
     all.extend(users::compare(server));

@@ -10,6 +10,7 @@ use super::{Check, Drift, members};
 use crate::acl::file::UserSource;
 use crate::acl::{User, Users, stored_users};
 use crate::server::Server;
+use crate::server::configured_users::find_lockout;
 
 /// The maximum number of users that are named.
 const MAX_NAMED: usize = 5;
@@ -21,7 +22,7 @@ pub(super) struct LatestComparison(RefCell<Option<(Inputs, Option<Drift>)>>);
 /// The text of the configured users if it is readable, `requirepass`, and the version of the stored users.
 type Inputs = (Option<Vec<u8>>, Option<String>, MetadataVersion);
 
-/// Reports the users that differ from the configured ones. It reads the ACL file as it is now.
+/// Reports the users that differ from the configured ones. It uses the ACL file or the lines as they are now.
 pub(super) fn compare(server: &Server) -> Option<Drift> {
     let config = &server.global.config;
     let site = members(server).next()?;
@@ -33,8 +34,8 @@ pub(super) fn compare(server: &Server) -> Option<Drift> {
         // A second read of a pipe would block.
         Some(path) if path.exists() && !path.is_file() => return None,
         Some(path) => fs::read(path).ok(),
-        None if config.users.is_empty() => return None,
-        None => Some(config.users.clone().into_bytes()),
+        None if config.users.is_empty() && user_lines(server).is_empty() => return None,
+        None => Some(user_lines(server).into()),
     };
     let inputs = (text, config.password.clone(), site.metadata_version());
 
@@ -44,19 +45,35 @@ pub(super) fn compare(server: &Server) -> Option<Drift> {
     drift.clone()
 }
 
+fn user_lines(server: &Server) -> &str {
+    let present = server.drift.user_lines.as_ref();
+    present.unwrap_or(&server.global.config.users)
+}
+
 fn compare_with(server: &Server, site: &Site) -> Option<Drift> {
     let config = &server.global.config;
-    let Ok(source) = UserSource::of(server.acl.catalog(), config) else {
-        // The error can quote a password.
-        return Some(Drift::new(
-            Check::Users,
-            "the ACL file is unreadable or invalid",
-            "The next start would fail. ACL LOAD shows the error.",
-        ));
+    let catalog = server.acl.catalog();
+    let source = match &config.acl_file {
+        Some(path) => UserSource::file(catalog, path),
+        None => UserSource::lines(catalog, config, user_lines(server)),
     };
+    let Ok(source) = source else {
+        // The error can quote a password.
+        let (problem, cure) = match config.acl_file {
+            Some(_) => (
+                "the ACL file is unreadable or invalid",
+                "The next start would fail. ACL LOAD shows the error.",
+            ),
+            None => (
+                "a `user` line is invalid",
+                "The next start would fail. Correct the configuration file.",
+            ),
+        };
+        return Some(Drift::new(Check::Users, problem, cure));
+    };
+    let lockout = find_lockout(catalog, site, config, &source);
 
     // Both sides get this site's own additions to `default`.
-    let catalog = server.acl.catalog();
     let [stored, configured] =
         [stored_users(catalog, site), source.users].map(|users| Users::new(catalog, users, config));
     let all = stored.iter().chain(configured.iter());
@@ -77,11 +94,16 @@ fn compare_with(server: &Server, site: &Site) -> Option<Drift> {
         source.name,
         differing.join(", ")
     );
-    let cure = if config.acl_file.is_some() {
-        "To keep the users in effect, copy the current file here, or send ACL SAVE. To give all sites the users of this \
-         file, send ACL LOAD to this server."
-    } else {
-        "To keep the users in effect, send CONFIG REWRITE. To follow the lines, change the users with ACL SETUSER."
+    let follow = match (lockout, &config.acl_file) {
+        (Some(lockout), _) => format!("The file cannot be applied, because it has {lockout}."),
+        (None, Some(_)) => {
+            "To give all sites the users of this file, send ACL LOAD to this server.".to_owned()
+        }
+        (None, None) => "To follow the lines, change the users with ACL SETUSER.".to_owned(),
     };
+    // Deployments make the file read-only for the server.
+    let cure = format!(
+        "{follow} To keep the users in effect, copy the current file here, or put the lines of ACL LIST into it."
+    );
     Some(Drift::new(Check::Users, problem, cure))
 }
