@@ -274,6 +274,20 @@ fn failover_without_a_third_voter_is_reported() {
 }
 
 #[test]
+#[ignore = "slow: waits in real time"]
+fn an_empty_file_of_secrets_is_reported() {
+    let dir = temp_dir();
+    let file = dir.path().join("secrets");
+    fs::write(&file, "sesame").unwrap();
+    let site = Site::start_in(dir, "paris", "--secret-file secrets");
+
+    fs::write(&file, "").unwrap();
+    until_reported(&site, "settings", "the changed secrets are not loaded");
+    fs::write(&file, "sesame").unwrap();
+    until_cured(&site, "settings");
+}
+
+#[test]
 fn forgetting_ids_at_once_is_reported() {
     let site = Site::start("paris", "--remember-ids 0");
     until_reported(&site, "ids", "`remember-ids` is 0");

@@ -13,6 +13,7 @@ use super::start::OpenedShard;
 use crate::clock::{delay, instant};
 use crate::replication::relay::relay_all;
 use crate::replication::{handshake, probe, shared_log};
+use crate::server::Server;
 use crate::server::eviction::{enforce_maxmemory, is_eviction_blocked};
 use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
 use crate::settings::comparison::FileComparison;
@@ -267,10 +268,9 @@ async fn compare_settings(server: ServerHandle) {
 
 /// Keeps reading the file of secrets. New secrets apply to new connections, and established ones stay.
 async fn reload_secrets(server: ServerHandle) {
-    let mut reported = None;
     loop {
         sleep(delay(RELOAD_INTERVAL)).await;
-        let global = &mut server.borrow_mut().global;
+        let Server { global, drift, .. } = &mut *server.borrow_mut();
         let result = global
             .config
             .read_secret_file()
@@ -284,14 +284,14 @@ async fn reload_secrets(server: ServerHandle) {
                     .logger
                     .notice(format!("the secrets were reloaded, and have the ids {ids}"));
             }
-            Err(error) if reported.as_ref() != Some(error) => {
+            Err(error) if drift.secret_error.as_ref() != Some(error) => {
                 global
                     .logger
                     .warn(format!("{error}; the previous secrets stay in use"));
             }
             _ => {}
         }
-        reported = result.err();
+        drift.secret_error = result.err();
     }
 }
 

@@ -102,6 +102,8 @@ pub(crate) struct DriftWatch {
     pub(crate) settings: Vec<Drift>,
     /// The `user` lines at that reading.
     pub(crate) user_lines: Option<String>,
+    /// The reason why the present file of secrets is not in use.
+    pub(crate) secret_error: Option<String>,
     users: users::LatestComparison,
     /// The differences of the latest round, each with the monotonic time since which it exists, or `None` once logged.
     known: BTreeMap<Drift, Option<u64>>,
@@ -116,6 +118,7 @@ pub(crate) fn find(server: &Server) -> Vec<Drift> {
     let now = (wall() / 1000).cast_signed();
 
     let mut all = server.drift.settings.clone();
+    all.extend(unloaded_secrets(server));
     all.extend(foreign_peers(site));
     all.extend(modes::compare(server));
     all.extend(users::compare(server));
@@ -240,6 +243,15 @@ fn unloaded_certificate(server: &Server) -> Option<Drift> {
         Check::Certificate,
         format!("the changed certificates are not loaded: {error}"),
         "The earlier ones stay in use, but the next start would fail. Correct the files or their permissions.",
+    ))
+}
+
+fn unloaded_secrets(server: &Server) -> Option<Drift> {
+    let error = server.drift.secret_error.as_ref()?;
+    Some(Drift::new(
+        Check::Settings,
+        format!("the changed secrets are not loaded: {error}"),
+        "The earlier ones stay in use, but the next start would fail. Correct the file or its permissions.",
     ))
 }
 
