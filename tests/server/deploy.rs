@@ -2,6 +2,7 @@
 //!
 //! `tests/deployment` runs the same files with the package, the unit and the templates for containers.
 
+mod credentials;
 mod init;
 
 use std::fs;

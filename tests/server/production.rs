@@ -137,7 +137,7 @@ pub(crate) fn encrypt(socket: TcpStream) -> Encrypted {
 }
 
 #[derive(Debug)]
-pub(crate) struct Encrypted(StreamOwned<ClientConnection, TcpStream>);
+pub(crate) struct Encrypted(pub(crate) StreamOwned<ClientConnection, TcpStream>);
 
 impl Stream for Encrypted {
     fn socket(&self) -> &TcpStream {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use quipu_testkit::{Run, TempDir, quipu_command, temp_dir, tool_command};
 use serde_json::{Value, json};
@@ -395,4 +396,191 @@ fn certificates_of_an_authority_without_its_key_are_kept() {
     desk.refuses("paris tokyo", "from your own CA");
     assert_eq!(desk.changes("paris"), "");
     assert_eq!(desk.read("paris/ca.crt"), authority.read("ca.crt"));
+}
+
+#[test]
+fn each_flag_is_applied_to_existing_sites_or_refused() {
+    let desk = Desk::with("paris tokyo oslo:6380 --nats nats");
+    let steps = |arguments: &str| desk.init(arguments)["next"].to_string();
+
+    assert!(steps("paris oslo --metrics-port 9200").contains("restart one site"));
+    for (site, port) in [("paris", 9200), ("tokyo", 9100), ("oslo", 9201)] {
+        let line = format!("metrics 0.0.0.0:{port}");
+        desk.expect_lines(&format!("{site}/quipu.conf"), &[&line]);
+        assert!(
+            desk.read("prometheus.yml")
+                .contains(&format!("{site}:{port}"))
+        );
+    }
+    assert_eq!(desk.changes("paris oslo --metrics-port 9200"), "");
+
+    assert_eq!(desk.changes("tokyo --days 20"), "tokyo/site.crt");
+    assert_eq!(desk.changes("--days 365"), "tokyo/site.crt");
+    desk.refuses("--local paris", "only to new sites");
+    desk.refuses("paris --nats nats:4223", "nats:4223");
+    assert_eq!(desk.changes("paris --nats nats"), "");
+
+    desk.init("lima --set bind=192.0.2.1");
+    desk.expect_lines("lima/quipu.conf", &["bind 192.0.2.1"]);
+    desk.edit("lima/quipu.conf", "site.crt", "own.crt");
+    desk.refuses("lima --alt-name other", "--alt-name has no effect");
+
+    fs::write(desk.path("nats.password"), "new").unwrap();
+    assert!(desk.init("")["notes"].to_string().contains("nats.password"));
+}
+
+#[test]
+fn a_removed_peer_needs_a_restart_and_an_added_one_does_not() {
+    let desk = Desk::with("paris tokyo");
+    let steps = |arguments: &str| desk.init(arguments)["next"].to_string();
+    assert!(steps("olso").contains("needs no restart"));
+
+    let replacement = steps("oslo --remove olso");
+    assert!(replacement.contains("restart one site") && !replacement.contains("no restart"));
+}
+
+#[test]
+fn a_changed_password_is_added_until_the_earlier_one_is_retired() {
+    const SHA256_OF_NEW: &str = "#11507a0e2f5e69d5dfa40a62a1bd7b6ee57e6bcd85c67c9b8431b36fff21c437";
+    const BOTH: &str = "paris/users.acl tokyo/users.acl";
+    let desk = Desk::with("paris tokyo");
+    let hashes = || desk.read("tokyo/users.acl").matches('#').count();
+
+    fs::write(desk.path("app.password"), "new\n").unwrap();
+    assert_eq!(desk.changes(""), BOTH);
+    assert!(desk.read("tokyo/users.acl").contains(SHA256_OF_NEW) && hashes() == 4);
+    let notes = desk.init("")["notes"].to_string();
+    assert!(notes.contains("--retire-password app"), "{notes}");
+    assert_eq!(desk.changes("--retire-password app"), BOTH);
+    assert!(desk.read("tokyo/users.acl").contains(SHA256_OF_NEW) && hashes() == 3);
+
+    // A password that was revoked in the users' files comes back only on request.
+    let password = fs::File::open(desk.path("app.password")).unwrap();
+    password.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+    desk.edit("tokyo/users.acl", SHA256_OF_NEW, ">other");
+    assert_eq!(desk.changes(""), "");
+    assert!(desk.init("")["notes"].to_string().contains("app.password"));
+    assert_eq!(desk.changes("--user app"), "tokyo/users.acl");
+
+    fs::remove_file(desk.path("admin.password")).unwrap();
+    assert_eq!(desk.init("")["created"], json!([]));
+    desk.refuses("--retire-password admin", "has no password");
+}
+
+#[test]
+fn a_new_user_gets_its_rules_or_those_of_app() {
+    let desk = Desk::with("paris tokyo --user shop");
+    let line = |user: &str| {
+        let text = desk.read("tokyo/users.acl");
+        let line = text.lines().find(|it| it.split(' ').nth(1) == Some(user));
+        line.unwrap()
+            .splitn(5, ' ')
+            .map(str::to_owned)
+            .collect::<Vec<_>>()
+    };
+    let first = line("shop");
+    assert!(first[4] == line("app")[4] && first[3] != line("app")[3]);
+
+    desk.init("--user shop=+get");
+    assert!(line("shop")[..4] == first[..4] && line("shop")[4] == "+get");
+    assert_eq!(desk.changes("--user shop"), "");
+    for (arguments, message) in [
+        ("--user ../a", "only letters"),
+        ("--user default", "neither default"),
+        ("--user a=+nothing", "+nothing"),
+        ("--user a=nopass", "only permissions"),
+    ] {
+        desk.refuses(arguments, message);
+    }
+}
+
+#[test]
+fn an_authority_is_retired_only_after_all_certificates_have_left_it() {
+    let desk = Desk::with("paris tokyo --nats nats");
+    let (old, old_key) = (desk.read("ca.crt"), desk.read("ca.key"));
+    assert_eq!(desk.changes("--retire-ca"), "");
+    assert_eq!(
+        desk.changes("--replace-ca"),
+        "ca.crt ca.key nats/ca.crt paris/ca.crt tokyo/ca.crt"
+    );
+    let mut all = files(&desk.path("")).into_values();
+    assert!(all.any(|content| content == old_key.as_bytes()));
+
+    desk.refuses("--retire-ca", "still from the old CA");
+    desk.init("--renew paris tokyo");
+    desk.refuses("--retire-ca", "nats.crt` is still");
+    desk.init("--renew");
+    desk.init("--retire-ca");
+    assert!(!desk.read("ca.crt").contains(old.trim()));
+    assert_eq!(desk.read("nats/ca.crt"), desk.read("ca.crt"));
+}
+
+/// Creates `STEM.crt` and `STEM.key` of a CA.
+fn create_authority(desk: &Desk, stem: &str, options: &str) {
+    fs::create_dir_all(desk.path("")).unwrap();
+    assert!(desk.openssl(&format!(
+        "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-384 -nodes -days 999 -keyout {stem}.key -out {stem}.crt \
+         -addext keyUsage=critical,keyCertSign,cRLSign {options}"
+    )));
+}
+
+#[test]
+#[ignore = "needs openssl"]
+fn an_authority_can_have_any_name() {
+    for name in ["/DC=com/DC=acme/CN=ca", "/OU=a/OU=b", "/O=a+OU=b/CN=ca"] {
+        let desk = Desk(temp_dir());
+        create_authority(&desk, "ca", &format!("-subj {name}"));
+        for arguments in ["paris", "--renew-ca", "--renew"] {
+            desk.init(arguments);
+            let verify = "verify -x509_strict -check_ss_sig -CAfile paris/ca.crt paris/site.crt";
+            assert!(desk.openssl(verify), "{name}: {arguments}");
+        }
+
+        assert!(desk.openssl("x509 -in paris/site.crt -text -out text"));
+        assert!(desk.read("text").contains("NIST CURVE: P-256"));
+    }
+}
+
+#[test]
+#[ignore = "needs openssl"]
+fn certificates_of_an_intermediate_authority_verify_with_the_root_alone() {
+    let desk = Desk::with("paris.acme.example");
+    let own = desk.read("ca.crt");
+    create_authority(&desk, "root", "-subj /CN=root");
+    create_authority(
+        &desk,
+        "policy",
+        "-subj /CN=policy -CA root.crt -CAkey root.key",
+    );
+    create_authority(
+        &desk,
+        "ca",
+        "-subj /DC=example/DC=acme/CN=issuing -CA policy.crt -CAkey policy.key -addext \
+         nameConstraints=critical,permitted;DNS:acme.example,permitted;IP:192.0.2.0/255.255.255.0",
+    );
+
+    // The cluster moves from its own CA to the company's, whose certificates can have any order.
+    let company = ["policy.crt", "ca.crt"]
+        .map(|name| desk.read(name))
+        .concat();
+    fs::write(desk.path("ca.crt"), company.clone() + &own).unwrap();
+    assert_eq!(desk.changes(""), "paris/ca.crt");
+    let notes = desk.init("--renew")["notes"].to_string();
+    assert!(notes.contains("without its root"), "{notes}");
+    desk.init("--retire-ca");
+    assert_eq!(desk.read("ca.crt"), company);
+
+    desk.init("tokyo=192.0.2.1");
+    for (site, name) in [
+        ("paris", "hostname paris.acme.example"),
+        ("tokyo", "ip 192.0.2.1"),
+    ] {
+        assert!(desk.openssl(&format!(
+            "verify -x509_strict -CAfile root.crt -verify_{name} -untrusted {site}/site.crt {site}/site.crt"
+        )));
+    }
+    for host in ["oslo", "oslo.notacme.example", "oslo=192.0.3.1"] {
+        desk.refuses(host, "name constraints");
+    }
+    desk.refuses("--renew-ca", "intermediate");
 }

@@ -1,4 +1,4 @@
-//! The certificate authority (CA) of a cluster, and the certificates that it signs.
+//! The certificates of sites and NATS servers.
 //!
 //! A renewal keeps the key. It therefore replaces one file, and no server ever reads a certificate with the wrong key.
 //! The certificates have the extensions that OpenSSL's strict mode requires, which Python uses since 3.13.
@@ -6,73 +6,17 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, PublicKeyData, SerialNumber,
-};
-use time::{Duration, OffsetDateTime};
+use rcgen::{ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose};
+use time::OffsetDateTime;
 use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::{GeneralName, ParsedExtension};
-use x509_parser::pem::Pem;
+use x509_parser::extensions::GeneralName;
 
 use super::InitError;
-use super::credentials::{hex, random_bytes};
+use super::authority::{Authority, CA_CERT};
 use super::directory::Directory;
-
-const CA_CERT: &str = "ca.crt";
-const CA_KEY: &str = "ca.key";
-const CA_DAYS: u16 = 3650;
-
-/// The time for which a new certificate has been valid, so that a slower clock accepts it.
-const BACKDATING: Duration = Duration::hours(1);
-
-/// Creates a CA, unless the operator has provided one.
-pub(super) fn create_authority(files: &mut Directory) -> Result<(), InitError> {
-    if files.read(CA_CERT)?.is_some() {
-        return Ok(());
-    }
-    let key = provide_key(files, CA_KEY)?;
-    // With a unique name, a client can trust several clusters.
-    let name = format!("Quipu CA {}", hex(&random_bytes::<4>()?));
-    files.write(CA_CERT, &authority_params(&name)?.self_signed(&key)?.pem())
-}
-
-/// Replaces the CA's certificate and its copies. Name and key stay, so old and new copies verify the same certificates.
-pub(super) fn renew_authority(files: &mut Directory) -> Result<(), InitError> {
-    let authority = Authority::read(files, CA_CERT)?;
-    let old = authority.file.parse(files)?;
-    let foreign = || InitError::ForeignAuthority(files.path(CA_CERT));
-    let name = old.subject().iter_common_name().next();
-    let name = name
-        .and_then(|name| name.as_str().ok())
-        .ok_or_else(foreign)?;
-
-    let mut params = authority_params(name)?;
-    for extension in old.iter_extensions() {
-        if let ParsedExtension::SubjectKeyIdentifier(id) = extension.parsed_extension() {
-            params.key_identifier_method = KeyIdMethod::PreSpecified(id.0.to_vec());
-        }
-    }
-    let new = CertificateFile::new(files, CA_CERT, params.self_signed(&authority.key)?.pem())?;
-    let is_alone = Pem::iter_from_buffer(authority.file.text.as_bytes()).count() == 1;
-    if !is_alone || !is_signed_by(&old, &new.parse(files)?) {
-        return Err(foreign());
-    }
-
-    for directory in files.subdirectories_with(CA_CERT)? {
-        let copy = format!("{directory}/{CA_CERT}");
-        let text = files.read(&copy)?.unwrap_or_default();
-        // The operator may have added other authorities to a copy.
-        if text.contains(&authority.file.text) {
-            files.write(&copy, &text.replace(&authority.file.text, &new.text))?;
-        } else {
-            files.note(format!(
-                "`{copy}` lacks the old certificate of the CA, so it is unchanged"
-            ));
-        }
-    }
-    files.write(CA_CERT, &new.text)
-}
+use super::member::LOCAL_NAMES;
+use super::name_constraints::permits;
+use super::x509::{self, BACKDATING, CertificateFile, is_root, is_signed_by, to_pem};
 
 /// The certificate and the key of one server.
 pub(super) struct Identity {
@@ -91,7 +35,8 @@ impl Identity {
         }
     }
 
-    /// Signs a certificate for these host names and IP addresses. Creates a key only if there is none.
+    /// Signs a certificate for these host names and IP addresses, and appends the intermediate CAs. Creates a key only if
+    /// there is none.
     pub(super) fn issue(
         &self,
         files: &mut Directory,
@@ -99,18 +44,20 @@ impl Identity {
         days: u16,
     ) -> Result<(), InitError> {
         let authority = Authority::read(files, &self.certificate)?;
-        let issuer = authority.file.parse(files)?;
+        let (issuer, chain) = (authority.signer(files)?, authority.chain(files)?);
         let issuer_end = issuer.validity().not_after.to_datetime();
-        if issuer_end < now() {
+        if issuer_end < OffsetDateTime::now_utc() {
             return Err(InitError::ExpiredAuthority(files.path(CA_CERT)));
         }
-        if let Some(old) = CertificateFile::read(files, &self.certificate)?
-            && !is_signed_by(&old.parse(files)?, &issuer)
-        {
-            return Err(InitError::ForeignCertificate(files.path(&self.certificate)));
+        if let Some(old) = CertificateFile::read(files, &self.certificate)? {
+            let old = old.first(files)?;
+            if !authority.file.all().any(|it| is_signed_by(&old, &it)) {
+                return Err(InitError::ForeignCertificate(files.path(&self.certificate)));
+            }
         }
 
-        let mut params = params(&self.server, names.into_iter().collect(), days)?;
+        let names = self.permitted_names(files, names, &chain)?;
+        let mut params = x509::params(&self.server, names, days)?;
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         // A server presents the same certificate when it connects to another one.
@@ -120,28 +67,76 @@ impl Identity {
         ];
         params.use_authority_key_identifier_extension = true;
 
-        let key = provide_key(files, &self.key)?;
-        let signer = Issuer::from_ca_cert_pem(&authority.file.text, &authority.key)?;
-        let new = CertificateFile::new(
-            files,
-            &self.certificate,
-            params.signed_by(&key, &signer)?.pem(),
-        )?;
-        // `rcgen` cannot reproduce every name of a CA.
-        if !is_signed_by(&new.parse(files)?, &issuer) {
-            return Err(InitError::ForeignAuthority(files.path(CA_CERT)));
-        }
+        let key = x509::provide_key(files, &self.key)?;
+        let mut text = x509::sign(&params, Some(&key), &issuer, &authority.key)?;
+        let intermediates = chain.iter().filter(|it| !is_root(it));
+        text.extend(intermediates.map(|it| to_pem(it.as_raw())));
 
+        let cure = if is_root(&issuer) {
+            "run `quipu init --renew-ca`"
+        } else {
+            "get a new certificate for it from its issuer"
+        };
         if issuer_end < params.not_after {
+            let end = issuer_end.date();
             files.note(format!(
-                "the CA expires on {}, before the new certificates: run `quipu init --renew-ca`",
-                issuer_end.date()
+                "the CA expires on {end}, before the new certificates: {cure}"
             ));
         }
         if issuer.key_usage().is_ok_and(|usage| usage.is_none()) {
-            files.note("the CA states no key usage, so Python 3.13 refuses it: run `quipu init --renew-ca`");
+            files.note(format!(
+                "the CA states no key usage, so Python 3.13 refuses it: {cure}"
+            ));
         }
-        files.write(&self.certificate, &new.text)
+        if !chain.iter().any(is_root) {
+            files.note(format!(
+                "`{CA_CERT}` has an intermediate CA without its root, which most clients need: give them the root"
+            ));
+        }
+        files.write(&self.certificate, &text)
+    }
+
+    /// Leaves out the names that the operator has not chosen, if a CA may not sign them. Fails for any other such name.
+    fn permitted_names(
+        &self,
+        files: &mut Directory,
+        names: BTreeSet<String>,
+        chain: &[X509Certificate<'_>],
+    ) -> Result<Vec<String>, InitError> {
+        let is_permitted = |name: &String| chain.iter().all(|it| permits(it, name));
+        let (permitted, forbidden): (Vec<_>, Vec<_>) = names.into_iter().partition(is_permitted);
+
+        let is_local = |name: &String| LOCAL_NAMES.contains(&&**name);
+        let has_address = !permitted.iter().all(is_local);
+        let is_needed = |name: &&String| {
+            !is_local(name) && (!name.eq_ignore_ascii_case(&self.server) || !has_address)
+        };
+        let unnamed = forbidden.first().filter(|_| permitted.is_empty());
+        if let Some(name) = forbidden.iter().find(is_needed).or(unnamed) {
+            return Err(InitError::ForbiddenName(name.clone()));
+        }
+        if !forbidden.is_empty() {
+            files.note(format!(
+                "`{}` lacks {}, which the name constraints of the CA forbid",
+                self.certificate,
+                forbidden.join(", ")
+            ));
+        }
+        Ok(permitted)
+    }
+
+    /// Returns true if the certificate exists, and was issued for another number of days.
+    pub(super) fn has_other_lifetime(
+        &self,
+        files: &Directory,
+        days: u16,
+    ) -> Result<bool, InitError> {
+        let Some(file) = CertificateFile::read(files, &self.certificate)? else {
+            return Ok(false);
+        };
+        let validity = file.first(files)?.validity().clone();
+        let lifetime = validity.not_after.to_datetime() - validity.not_before.to_datetime();
+        Ok((lifetime - BACKDATING).whole_days() != i64::from(days))
     }
 
     pub(super) fn exists(&self, files: &Directory) -> Result<bool, InitError> {
@@ -153,7 +148,7 @@ impl Identity {
         let Some(file) = CertificateFile::read(files, &self.certificate)? else {
             return Ok(BTreeSet::new());
         };
-        let certificate = file.parse(files)?;
+        let certificate = file.first(files)?;
         let extension = certificate.subject_alternative_name().ok().flatten();
         let names = extension
             .iter()
@@ -176,107 +171,7 @@ impl Identity {
         let Some(file) = CertificateFile::read(files, &self.certificate)? else {
             return Ok(None);
         };
-        let end = file.parse(files)?.validity().not_after;
+        let end = file.first(files)?.validity().not_after;
         Ok(Some(end.to_datetime().date().to_string()))
     }
-}
-
-/// A CA that can sign.
-struct Authority {
-    file: CertificateFile,
-    key: KeyPair,
-}
-
-impl Authority {
-    /// Reads the CA, in order to sign the file `wanted`.
-    fn read(files: &Directory, wanted: &str) -> Result<Self, InitError> {
-        let missing = |name| InitError::NoAuthority(files.path(name), files.path(wanted));
-        let file = CertificateFile::read(files, CA_CERT)?.ok_or_else(|| missing(CA_CERT))?;
-        let key = files.read(CA_KEY)?.ok_or_else(|| missing(CA_KEY))?;
-        let key = parse_key(files, CA_KEY, &key)?;
-
-        let certificate = file.parse(files)?;
-        if !certificate.is_ca()
-            || certificate.public_key().subject_public_key.data != key.der_bytes()
-        {
-            return Err(InitError::WrongAuthority(files.path(CA_CERT)));
-        }
-        Ok(Self { file, key })
-    }
-}
-
-/// A file in PEM format, with its first certificate.
-struct CertificateFile {
-    name: String,
-    text: String,
-    first: Pem,
-}
-
-impl CertificateFile {
-    fn read(files: &Directory, name: &str) -> Result<Option<Self>, InitError> {
-        files
-            .read(name)?
-            .map(|text| Self::new(files, name, text))
-            .transpose()
-    }
-
-    fn new(files: &Directory, name: &str, text: String) -> Result<Self, InitError> {
-        let mut blocks = Pem::iter_from_buffer(text.as_bytes()).map_while(Result::ok);
-        let first = blocks.find(|block| block.label == "CERTIFICATE");
-        Ok(Self {
-            name: name.to_owned(),
-            first: first.ok_or_else(|| InitError::Certificate(files.path(name)))?,
-            text,
-        })
-    }
-
-    fn parse(&self, files: &Directory) -> Result<X509Certificate<'_>, InitError> {
-        let parsed = self.first.parse_x509();
-        parsed.map_err(|_| InitError::Certificate(files.path(&self.name)))
-    }
-}
-
-fn is_signed_by(certificate: &X509Certificate<'_>, issuer: &X509Certificate<'_>) -> bool {
-    certificate.issuer().as_raw() == issuer.subject().as_raw()
-        && certificate
-            .verify_signature(Some(issuer.public_key()))
-            .is_ok()
-}
-
-/// Reads a key, or creates one on the curve P-256.
-fn provide_key(files: &mut Directory, name: &str) -> Result<KeyPair, InitError> {
-    let text = files.create(name, || Ok(KeyPair::generate()?.serialize_pem()))?;
-    parse_key(files, name, &text)
-}
-
-fn parse_key(files: &Directory, name: &str, text: &str) -> Result<KeyPair, InitError> {
-    KeyPair::from_pem(text).map_err(|_| InitError::Key(files.path(name).display().to_string()))
-}
-
-fn authority_params(name: &str) -> Result<CertificateParams, InitError> {
-    let mut params = params(name, Vec::new(), CA_DAYS)?;
-    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    Ok(params)
-}
-
-fn params(
-    common_name: &str,
-    names: Vec<String>,
-    days: u16,
-) -> Result<CertificateParams, InitError> {
-    let mut params = CertificateParams::new(names)?;
-    params.distinguished_name = DistinguishedName::new();
-    params
-        .distinguished_name
-        .push(DnType::CommonName, common_name);
-    params.not_before = now() - BACKDATING;
-    params.not_after = now() + Duration::days(days.into());
-    // The default follows from the key, so a renewed certificate would repeat it.
-    params.serial_number = Some(SerialNumber::from_slice(&random_bytes::<16>()?));
-    Ok(params)
-}
-
-fn now() -> OffsetDateTime {
-    OffsetDateTime::now_utc()
 }

@@ -70,15 +70,18 @@ fn users(files: &mut Directory) -> Result<String, InitError> {
     for user in rests.filter_map(|rest| rest.split_whitespace().next()) {
         let name = format!("{user}.password");
         let password = files.create(&name, random_hex)?;
-        // An editor adds a line break, which `$(cat FILE)` drops.
-        let password = password.trim_end_matches(['\r', '\n']);
-        if password.is_empty() {
-            return Err(InitError::InTheWay(files.path(&name)));
-        }
-        let hash = hex(digest(&SHA256, password.as_bytes()).as_ref());
+        let hash = password_hash(&password);
+        let hash = hash.ok_or_else(|| InitError::NoPassword(files.path(&name)))?;
         text = text.replace(&format!("{PLACEHOLDER}{user}"), &hash);
     }
     Ok(text)
+}
+
+/// Returns the hash of the password in a file's text, unless that is empty.
+pub(super) fn password_hash(text: &str) -> Option<String> {
+    // An editor adds a line break, which `$(cat FILE)` drops.
+    let password = text.trim_end_matches(['\r', '\n']);
+    (!password.is_empty()).then(|| hex(digest(&SHA256, password.as_bytes()).as_ref()))
 }
 
 pub(super) fn random_bytes<const N: usize>() -> Result<[u8; N], InitError> {

@@ -1,5 +1,6 @@
 //! The directory of a cluster, with changes that are collected first and written together.
 
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
@@ -57,7 +58,7 @@ impl Directory {
         Ok(text)
     }
 
-    /// Adds or replaces a file. Secrets must go through [`Self::create`].
+    /// Adds or replaces a file. A secret must go through [`Self::create`], unless the operator asks for its replacement.
     pub(super) fn write(&mut self, name: &str, text: &str) -> Result<(), InitError> {
         let old = self.read(name)?;
         if let Some(write) = self.writes.iter_mut().find(|write| write.name == name) {
@@ -129,6 +130,29 @@ impl Directory {
         }
         names.sort();
         Ok(names)
+    }
+
+    /// Returns the names of the existing files that end with a suffix, without that suffix.
+    pub(super) fn stems(&self, suffix: &str) -> Result<BTreeSet<String>, InitError> {
+        let mut stems = BTreeSet::new();
+        if self.lock.is_none() {
+            return Ok(stems);
+        }
+
+        for entry in fs::read_dir(&self.root).map_err(failed(&self.root))? {
+            let name = entry.map_err(failed(&self.root))?.file_name();
+            let stem = name.to_str().and_then(|name| name.strip_suffix(suffix));
+            stems.extend(stem.map(str::to_owned));
+        }
+        Ok(stems)
+    }
+
+    /// Returns true if both files exist, and the first was modified later.
+    pub(super) fn is_newer(&self, name: &str, other: &str) -> bool {
+        let time = |name| fs::metadata(self.path(name)).ok()?.modified().ok();
+        time(name)
+            .zip(time(other))
+            .is_some_and(|(own, other)| own > other)
     }
 
     /// Writes the changes in their order. Each file appears whole.

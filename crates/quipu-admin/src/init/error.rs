@@ -27,6 +27,16 @@ pub enum InitError {
     SettingOfOneSite(&'static str),
     #[error("`{0}`: {1}")]
     Value(&'static str, String),
+    #[error(
+        "expected NAME or NAME=RULES, where NAME has only letters, digits, `.`, `_` and `-`, and is neither default nor nats"
+    )]
+    UserName,
+    #[error(
+        "expected only permissions after `=`, such as `~bill:* +@read`: the password is in NAME.password"
+    )]
+    LoginInRules,
+    #[error("{0}")]
+    Rules(String),
 
     #[error(
         "`{}` has no sites: create them, as in `quipu init paris tokyo oslo`, or name their directory with --dir",
@@ -63,6 +73,34 @@ pub enum InitError {
     ShardsWithPeers,
     #[error("--nats applies only to a new cluster: for an existing one, use --set shared-log=URL")]
     NatsForExistingCluster,
+    #[error(
+        "no site has {0} in its shared log: to move a NATS server, edit its nats.conf, and use --set shared-log=URL"
+    )]
+    OtherNatsAddress(String),
+    #[error(
+        "--local applies only to new sites, and {0} runs on its own machine: leave out --local, or choose another --dir"
+    )]
+    NotLocal(String),
+    #[error("{0} has no effect, because none of these sites uses its `site.crt`")]
+    NoCertificates(&'static str),
+
+    #[error(
+        "no site uses a `users.acl` in its directory, so change the users where they are defined"
+    )]
+    NoUsersFile,
+    #[error(
+        "`{0}.password` is not in use, because a `users.acl` has no such user: add it with `quipu init --user {0}`"
+    )]
+    UnknownUser(String),
+    #[error("there is no user app whose permissions {0} could get: write --user '{0}=RULES'")]
+    NoRules(String),
+    #[error("`{}` has no password: write one into it, or delete it", .0.display())]
+    NoPassword(PathBuf),
+    #[error(
+        "`{}` is not in use, because a newer `users.acl` has other passwords: add it with `quipu init --user {}`, or delete it",
+        .0.display(), .1
+    )]
+    StalePassword(PathBuf, String),
 
     #[error(
         "no site in `{}` has the file `{}`, and a new one would not fit the cluster: copy a site's directory back there",
@@ -70,14 +108,23 @@ pub enum InitError {
     )]
     LostFile(PathBuf, &'static str),
     #[error(
-        "`{}` is missing, so `{}` cannot be signed: put it back, or get that certificate and its key from your own CA",
+        "`{}` is missing, so `{}` cannot be signed: put it back, get that certificate and its key from your own CA, or begin a new CA with `quipu init --replace-ca`",
         .0.display(), .1.display()
     )]
     NoAuthority(PathBuf, PathBuf),
     #[error("`{}` is not from the CA in `ca.crt`: renew it at its own CA, or delete it to get a new one", .0.display())]
     ForeignCertificate(PathBuf),
-    #[error("`{}` is not self-signed, or has more than a common name: renew it with the tool that made it", .0.display())]
+    #[error("`{}` is an intermediate CA: get its new certificate from its issuer", .0.display())]
     ForeignAuthority(PathBuf),
+    #[error(
+        "`{}` is still from the old CA: run `quipu init --renew`, and copy the new certificates first",
+        .0.display()
+    )]
+    AuthorityInUse(PathBuf),
+    #[error(
+        "the name constraints of the CA forbid `{0}`: use a name or an address that they permit"
+    )]
+    ForbiddenName(String),
     #[error("`{}` has expired: add --renew-ca", .0.display())]
     ExpiredAuthority(PathBuf),
     #[error("`{}` is not a CA's certificate for the key in `ca.key`", .0.display())]

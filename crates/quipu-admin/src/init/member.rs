@@ -11,6 +11,9 @@ use super::InitError;
 /// The suffix of a removed site's directory.
 pub(super) const REMOVED: &str = ".removed";
 
+/// The names in every certificate that serve a server's own machine, and forwarded ports.
+pub(super) const LOCAL_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
+
 /// A server as the command line names it: `[NAME=]HOST[:PORT]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberSpec {
@@ -114,10 +117,10 @@ impl Member {
         }
     }
 
-    /// Returns the names of its certificate. The local ones serve its own machine, and forwarded ports.
+    /// Returns the names of its certificate.
     pub(super) fn certificate_names(&self) -> BTreeSet<String> {
-        let names = [&self.name, &self.host, "localhost", "127.0.0.1", "::1"];
-        names.into_iter().flat_map(parse_host).collect()
+        let names = [&*self.name, &self.host].into_iter().chain(LOCAL_NAMES);
+        names.flat_map(parse_host).collect()
     }
 }
 

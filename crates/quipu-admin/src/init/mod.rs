@@ -4,20 +4,25 @@
 //! edit any file. A new site copies the settings, the users and the secret of an existing one.
 //!
 //! - `member.rs`: the name and address of a server. `site.rs`: a site's directory. `settings_file.rs`: its `quipu.conf`.
-//! - `certificates.rs`: the CA and its certificates. `credentials.rs`: the secret, the users and their passwords.
+//! - `authority.rs`: the CA. `certificates.rs`: those of the servers. `x509.rs`, `name_constraints.rs`: their format.
+//! - `credentials.rs`: the secret, and the first users and passwords. `users.rs`: their changes.
 //! - `nats.rs`: the directories of NATS servers. `prometheus.rs`: the scrape configuration.
 //! - `directory.rs`: collects all changes, so that a refusal writes nothing.
 //! - `templates/`: links to the files of `deploy/`.
 
+mod authority;
 mod certificates;
 mod credentials;
 mod directory;
 mod error;
 mod member;
+mod name_constraints;
 mod nats;
 mod prometheus;
 mod settings_file;
 mod site;
+mod users;
+mod x509;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -30,6 +35,7 @@ pub use member::{AltName, MemberSpec};
 pub use settings_file::Assignment;
 pub use site::CONFIG_DIR;
 use site::Site;
+pub use users::UserSpec;
 
 /// The arguments of a run.
 #[derive(Debug)]
@@ -37,7 +43,7 @@ use site::Site;
 pub struct InitRequest<'a> {
     /// The directory with the files of the cluster.
     pub directory: &'a Path,
-    /// The sites that must exist. If there are any, `renews` and `alt_names` apply only to them.
+    /// The sites that must exist. If there are any, the flags for ports and certificates apply only to them.
     pub sites: &'a [MemberSpec],
     /// The names of the sites to remove.
     pub removed: &'a [String],
@@ -47,18 +53,42 @@ pub struct InitRequest<'a> {
     pub settings: &'a [Assignment],
     /// Further names for the sites' certificates.
     pub alt_names: &'a [AltName],
-    /// The metrics port of the first new site.
+    /// The users that must exist, and accept the passwords of their files.
+    pub users: &'a [UserSpec],
+    /// The users that must accept no other passwords.
+    pub retired_passwords: &'a [String],
+    /// The metrics port of the first of `sites`.
     pub metrics_port: Option<u16>,
     /// The lifetime of new certificates, other than the CA's.
     pub days: u16,
+    /// True if the operator has chosen `days`. Certificates with another lifetime are then replaced.
+    pub has_chosen_days: bool,
     /// True if new sites without an address get a port of this machine.
     pub is_local: bool,
     /// True to replace the certificates of sites and NATS servers.
     pub renews: bool,
-    /// True to replace the certificate of the CA.
-    pub renews_ca: bool,
+    /// The change of the CA.
+    pub authority: Option<AuthorityChange>,
     /// True if nobody has chosen `directory`.
     pub is_default_directory: bool,
+}
+
+/// A change of the CA.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AuthorityChange {
+    /// It gets a new certificate for its key.
+    Renew,
+    /// A new CA signs from now on, and the old one stays trusted.
+    Replace,
+    /// The old CAs are no longer trusted.
+    Retire,
+}
+
+impl InitRequest<'_> {
+    /// Returns true if a site is named, or none is.
+    fn selects(&self, site: &Site) -> bool {
+        self.sites.is_empty() || self.sites.iter().any(|spec| spec.name == site.member.name)
+    }
 }
 
 /// The result of a run. The paths of files are relative to the directory.
@@ -89,6 +119,8 @@ pub struct SiteSummary {
     pub certificate_expires: Option<String>,
     /// True if this run has added it.
     pub is_new: bool,
+    /// True if its changed settings take effect only at its next start.
+    pub needs_restart: bool,
     /// True if it runs from its directory, and not from [`CONFIG_DIR`].
     pub runs_in_place: bool,
 }
@@ -108,15 +140,22 @@ pub fn init(request: &InitRequest<'_>) -> Result<Initialized, InitError> {
         site::remove(&mut files, &mut sites, name)?;
     }
     if is_new_cluster {
-        certificates::create_authority(&mut files)?;
-    } else if request.renews_ca {
-        certificates::renew_authority(&mut files)?;
+        authority::create(&mut files)?;
     }
+    match request.authority {
+        Some(AuthorityChange::Renew) => authority::renew(&mut files)?,
+        Some(AuthorityChange::Replace) => authority::replace(&mut files)?,
+        Some(AuthorityChange::Retire) => authority::retire(&mut files)?,
+        None => {}
+    }
+    authority::distribute(&mut files)?;
 
-    let log = nats::create(&mut files, request, is_new_cluster)?;
+    let log = nats::create(&mut files, request, &sites)?;
+    nats::note_unused_password(&mut files)?;
     let settings: Vec<_> = log.iter().chain(request.settings).cloned().collect();
     site::add_and_configure(&mut files, &mut sites, request, &settings)?;
     credentials::provide(&mut files, &sites)?;
+    users::update(&mut files, &sites, request)?;
     provide_certificates(&mut files, &sites, request)?;
     prometheus::update(&mut files, &old_targets, &prometheus::targets(&sites))?;
 
@@ -154,7 +193,8 @@ fn check_directory(
         if request.is_default_directory && is_inside == [true; 2] {
             return Err(InitError::InsideCluster);
         }
-        let changes_cluster = request.renews || request.renews_ca || !request.removed.is_empty();
+        let changes_cluster =
+            request.renews || request.authority.is_some() || !request.removed.is_empty();
         if request.sites.is_empty() || changes_cluster {
             return Err(InitError::NoCluster(files.path("")));
         }
@@ -168,7 +208,7 @@ fn check_directory(
     }
 }
 
-/// Issues the certificates that are missing, lack a name, or are to be renewed.
+/// Issues the certificates that are missing, lack a name or the lifetime, or are to be renewed.
 fn provide_certificates(
     files: &mut Directory,
     sites: &[Site],
@@ -181,9 +221,26 @@ fn provide_certificates(
         shared = Some(shared.map_or_else(|| names.clone(), |shared| &shared & &names));
     }
 
-    for site in sites.iter().filter(|site| site.uses("site.crt")) {
-        let is_named = |spec: &MemberSpec| spec.name == site.member.name;
-        let is_selected = request.sites.is_empty() || request.sites.iter().any(is_named);
+    let certified: Vec<_> = sites.iter().filter(|site| site.uses("site.crt")).collect();
+    let has_nats = !files.subdirectories_with("nats.crt")?.is_empty();
+    let flags = [
+        ("--alt-name", !request.alt_names.is_empty()),
+        ("--days", request.has_chosen_days && !has_nats),
+        ("--renew", request.renews && !has_nats),
+    ];
+    if let Some((flag, _)) = flags.iter().find(|(_, is_given)| *is_given)
+        && !certified.iter().any(|site| request.selects(site))
+    {
+        return Err(InitError::NoCertificates(flag));
+    }
+
+    let is_outdated = |files: &Directory, identity: &Identity| {
+        let differs =
+            request.has_chosen_days && identity.has_other_lifetime(files, request.days)?;
+        Ok::<_, InitError>(request.renews || differs)
+    };
+    for site in certified {
+        let is_selected = request.selects(site);
         let identity = site.identity();
         let present = identity.names(files)?;
 
@@ -191,7 +248,7 @@ fn provide_certificates(
         if is_selected {
             names.extend(request.alt_names.iter().map(|name| name.0.clone()));
         }
-        let is_due = is_selected && request.renews || names != present;
+        let is_due = is_selected && is_outdated(files, &identity)? || names != present;
         if is_due || !identity.exists(files)? {
             names.extend(site.member.certificate_names());
             names.extend(shared.iter().flatten().cloned());
@@ -199,10 +256,12 @@ fn provide_certificates(
         }
     }
 
-    if request.renews && request.sites.is_empty() {
+    if request.sites.is_empty() {
         for name in files.subdirectories_with("nats.crt")? {
             let identity = Identity::new(&name, "nats");
-            identity.issue(files, identity.names(files)?, request.days)?;
+            if is_outdated(files, &identity)? {
+                identity.issue(files, identity.names(files)?, request.days)?;
+            }
         }
     }
     Ok(())
@@ -216,6 +275,7 @@ fn summary(files: &Directory, site: &Site) -> Result<SiteSummary, InitError> {
         metrics: site.metrics_addresses().next(),
         certificate_expires: site.identity().last_day(files)?,
         is_new: site.is_new,
+        needs_restart: site.needs_restart,
         runs_in_place: site.runs_in_place(),
     })
 }

@@ -6,7 +6,7 @@ use super::certificates::Identity;
 use super::credentials::random_hex;
 use super::directory::Directory;
 use super::member::{Member, join_address};
-use super::site::absolute;
+use super::site::{Site, absolute};
 use super::{Assignment, InitError, InitRequest};
 
 const TEMPLATE: &str = include_str!("templates/nats.conf");
@@ -19,7 +19,7 @@ const ROUTE_DISTANCE: u16 = 2000;
 pub(super) fn create(
     files: &mut Directory,
     request: &InitRequest<'_>,
-    is_new_cluster: bool,
+    sites: &[Site],
 ) -> Result<Option<Assignment>, InitError> {
     let nodes: Vec<_> = request
         .nats
@@ -29,13 +29,17 @@ pub(super) fn create(
     if nodes.is_empty() {
         return Ok(None);
     }
-    if !is_new_cluster {
+    if !sites.is_empty() {
         // The first command can be repeated, also with a further site.
         let existing = files.subdirectories_with("nats.conf")?;
-        if nodes.iter().all(|node| existing.contains(&node.name)) {
-            return Ok(None);
+        if !nodes.iter().all(|node| existing.contains(&node.name)) {
+            return Err(InitError::NatsForExistingCluster);
         }
-        return Err(InitError::NatsForExistingCluster);
+        let is_used = |address: &String| sites.iter().any(|site| site.uses_nats_at(address));
+        return match nodes.iter().map(Member::address).find(|it| !is_used(it)) {
+            Some(address) => Err(InitError::OtherNatsAddress(address)),
+            None => Ok(None),
+        };
     }
 
     let mut taken = BTreeMap::new();
@@ -68,6 +72,23 @@ pub(super) fn create(
         name: "log",
         value: format!("tls://quipu:{password}@{}", addresses.join(",tls://")),
     }))
+}
+
+/// Reports a changed `nats.password`. NATS cannot accept two passwords of a user, so it is not applied.
+pub(super) fn note_unused_password(files: &mut Directory) -> Result<(), InitError> {
+    let Ok(Some(password)) = files.read("nats.password") else {
+        return Ok(());
+    };
+    for server in files.subdirectories_with("nats.conf")? {
+        let name = format!("{server}/nats.conf");
+        let quoted = format!("\"{}\"", password.trim_end());
+        if files.read(&name)?.is_some_and(|it| !it.contains(&quoted)) {
+            files.note(format!(
+                "`nats.password` is not in use in `{name}`: change it there, and with --set shared-log=URL"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the settings of one server. Those of one machine run from their directories, as sites do.

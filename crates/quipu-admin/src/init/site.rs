@@ -41,6 +41,8 @@ const METRICS_PORT: u16 = 9100;
 pub(super) struct Site {
     pub(super) member: Member,
     pub(super) is_new: bool,
+    /// True if a setting has changed that a running server does not follow.
+    pub(super) needs_restart: bool,
     settings: SettingsFile,
 }
 
@@ -68,6 +70,7 @@ impl Site {
                 port: port.unwrap_or(DEFAULT_PORT),
             },
             is_new: false,
+            needs_restart: false,
             settings,
         })
     }
@@ -101,8 +104,21 @@ impl Site {
         Self {
             member,
             is_new: true,
+            needs_restart: false,
             settings,
         }
+    }
+
+    /// Changes a setting that takes effect at the next start.
+    fn set(&mut self, name: &str, value: &str) {
+        let before = self.settings.text();
+        self.settings.set(name, value);
+        self.needs_restart |= !self.is_new && self.settings.text() != before;
+    }
+
+    pub(super) fn uses_nats_at(&self, address: &str) -> bool {
+        let urls = self.settings.value("log").unwrap_or_default();
+        urls.split([',', '/', '@']).any(|part| part == address)
     }
 
     pub(super) fn save(&self, files: &mut Directory) -> Result<(), InitError> {
@@ -162,13 +178,22 @@ pub(super) fn add_and_configure(
     request: &InitRequest<'_>,
     settings: &[Assignment],
 ) -> Result<(), InitError> {
-    let configure = |file: &mut SettingsFile| {
+    let configure = |site: &mut Site| {
         for assignment in settings {
-            file.set(assignment.name, &assignment.value);
+            site.set(assignment.name, &assignment.value);
         }
     };
     for site in &mut *sites {
-        configure(&mut site.settings);
+        configure(site);
+        if request.is_local && request.selects(site) && !site.runs_in_place() {
+            return Err(InitError::NotLocal(site.member.name.clone()));
+        }
+        if !settings.is_empty() && site.settings.value("include").is_some() {
+            let name = site.file(SETTINGS);
+            files.note(format!(
+                "`{name}` includes a file, which can override --set"
+            ));
+        }
     }
 
     let is_witness = |site: &&Site| {
@@ -184,7 +209,9 @@ pub(super) fn add_and_configure(
         || {
             let (_title, body) = TEMPLATE.split_once('\n').unwrap_or_default();
             let mut file = SettingsFile::parse(&format!("{HEAD}{body}"));
-            configure(&mut file);
+            for assignment in settings {
+                file.set(assignment.name, &assignment.value);
+            }
             file
         },
         |site| site.settings.clone(),
@@ -193,17 +220,15 @@ pub(super) fn add_and_configure(
     let members = new_members(sites, request, cores(&template))?;
     let mut added = Vec::new();
     if let Some(first) = members.first() {
-        let distance = metrics_distance(first, model, request.metrics_port);
+        let distance = chosen_distance(sites, &members, request)
+            .unwrap_or_else(|| default_distance(first, model));
         for member in &members {
             let mut all = members.iter().chain(sites.iter().map(|site| &site.member));
             let shares_host =
                 all.any(|other| other.host == member.host && other.name != member.name);
             let is_in_place = request.is_local || member.is_loopback() || shares_host;
             let in_place = is_in_place.then(|| absolute(files, &member.name));
-            let port = u16::try_from(i32::from(member.port) + distance)
-                .ok()
-                .filter(|port| *port > 0);
-            let port = port.ok_or_else(|| InitError::PortRange(member.name.clone()))?;
+            let port = metrics_port_of(member, distance)?;
             added.push(Site::new(
                 member.clone(),
                 template.clone(),
@@ -213,6 +238,14 @@ pub(super) fn add_and_configure(
         }
         if let Some(model) = model {
             note_differences(files, model, sites);
+        }
+    }
+
+    // A new site has got its own `bind`, which an assignment overrides.
+    added.iter_mut().for_each(configure);
+    if let Some(distance) = chosen_distance(sites, &members, request) {
+        for site in sites.iter_mut().filter(|site| request.selects(site)) {
+            move_metrics(site, distance)?;
         }
     }
 
@@ -247,7 +280,7 @@ pub(super) fn remove(
             if peers.is_empty() {
                 peers.push(site.member.address());
             }
-            site.settings.set("peer", &peers.join(" "));
+            site.set("peer", &peers.join(" "));
         }
     }
     let target = files.set_aside(name)?;
@@ -317,16 +350,48 @@ fn check_same(spec: &MemberSpec, member: &Member) -> Result<(), InitError> {
     })
 }
 
-/// Returns the distance from a new site's port to its metrics port.
-fn metrics_distance(first: &Member, model: Option<&Site>, chosen: Option<u16>) -> i32 {
+/// Returns the distance from the port of the first requested site to the chosen metrics port.
+fn chosen_distance(sites: &[Site], new: &[Member], request: &InitRequest<'_>) -> Option<i32> {
+    let name = &request.sites.first()?.name;
+    let mut members = sites.iter().map(|site| &site.member).chain(new);
+    let first = members.find(|member| member.name == *name)?;
+    Some(i32::from(request.metrics_port?) - i32::from(first.port))
+}
+
+/// Returns the distance from a new site's port to its metrics port, if the operator has chosen none.
+fn default_distance(first: &Member, model: Option<&Site>) -> i32 {
     let of_model = model.and_then(|site| Some((site.member.port, site.metrics_port()?)));
-    let (port, metrics) = match (chosen, of_model, first.port) {
-        (Some(metrics), _, port) | (None, Some((port, metrics)), _) => (port, metrics),
-        (None, None, DEFAULT_PORT) => (DEFAULT_PORT, METRICS_PORT),
-        (None, None, ..50_000) => return 10_000,
-        (None, None, _) => return -10_000,
+    let (port, metrics) = match (of_model, first.port) {
+        (Some(ports), _) => ports,
+        (None, DEFAULT_PORT) => (DEFAULT_PORT, METRICS_PORT),
+        (None, ..50_000) => return 10_000,
+        (None, _) => return -10_000,
     };
     i32::from(metrics) - i32::from(port)
+}
+
+fn metrics_port_of(member: &Member, distance: i32) -> Result<u16, InitError> {
+    let port = u16::try_from(i32::from(member.port) + distance).ok();
+    port.filter(|port| *port > 0)
+        .ok_or_else(|| InitError::PortRange(member.name.clone()))
+}
+
+/// Changes the metrics port of an existing site. Its address stays.
+fn move_metrics(site: &mut Site, distance: i32) -> Result<(), InitError> {
+    let port = metrics_port_of(&site.member, distance)?;
+    if site.metrics_port() == Some(port) {
+        return Ok(());
+    }
+
+    let address = match site.settings.value("metrics") {
+        Some(old) => format!(
+            "{}{port}",
+            old.trim_end_matches(|it: char| it.is_ascii_digit())
+        ),
+        None => join_address(site.member.bind(), port),
+    };
+    site.set("metrics", &address);
+    Ok(())
 }
 
 /// Returns the absolute path of a subdirectory.

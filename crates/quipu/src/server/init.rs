@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use clap::Args;
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use quipu_admin::init::{
-    AltName, Assignment, CONFIG_DIR, InitRequest, Initialized, MemberSpec, SiteSummary, init,
+    AltName, Assignment, AuthorityChange, CONFIG_DIR, InitRequest, Initialized, MemberSpec,
+    SiteSummary, UserSpec, init,
 };
 use quipu_server::shell_quote;
 use serde_json::json;
@@ -20,8 +22,8 @@ use crate::terminal::{eprint_text, print_line, print_text};
 /// Each site (a replica that accepts writes) gets a directory with all that its server needs. Next to those are the
 /// certificate authority (CA), the passwords of the users admin, app and doctor, and a configuration for Prometheus.
 ///
-/// Run it again to add a site or to renew certificates. It never replaces a key, a password or a secret, and it keeps
-/// your edits. It contacts no server.
+/// Run it again to add a site or a user, to renew certificates, or to apply a changed password file. It keeps your
+/// edits, and contacts no server.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
@@ -42,7 +44,7 @@ pub struct InitCommand {
     /// Further host name or IP address for the certificates, such as that of a load balancer; repeatable
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     alt_name: Vec<AltName>,
-    /// Port for the metrics and probes of the first new site. The others keep the same distance from their own port
+    /// Port for the metrics and probes of the first named site. The others keep the same distance from their own port
     /// [default: 9100 beside 6379, otherwise the port plus 10000]
     #[arg(long, value_name = "PORT", requires = "sites", value_parser = clap::value_parser!(u16).range(1..))]
     metrics_port: Option<u16>,
@@ -55,15 +57,64 @@ pub struct InitCommand {
     /// Renew the certificate of the CA for ten years; its key stays, so other certificates remain valid
     #[arg(long)]
     renew_ca: bool,
-    /// Lifetime of the sites' new certificates
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..))]
-    days: u16,
+    /// Begin a new CA with a new key; the old one stays trusted. Copy the files, and continue with --renew
+    #[arg(long, conflicts_with_all = ["sites", "renew", "renew_ca", "days", "alt_name"])]
+    replace_ca: bool,
+    /// Stop trusting the old CA, once all sites have loaded certificates of the new one
+    #[arg(long, conflicts_with_all = ["renew", "renew_ca", "replace_ca"])]
+    retire_ca: bool,
+    #[command(flatten)]
+    lifetime: LifetimeFlag,
+    /// Add a user with these ACL rules or those of app, or change its rules. Creates NAME.password if it is missing;
+    /// earlier passwords stay valid; repeatable
+    #[arg(long, value_name = "NAME[=RULES]", value_parser = RedactingParser::<UserSpec>::new())]
+    user: Vec<UserSpec>,
+    /// Remove all passwords of a user but the one in NAME.password; repeatable
+    #[arg(long, value_name = "NAME")]
+    retire_password: Vec<String>,
     /// Take a site off the lists of peers and of Prometheus, and rename its directory; repeatable
     #[arg(long, value_name = "NAME")]
     remove: Vec<String>,
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
+}
+
+/// The flag `--days`. Its default must not replace existing certificates, so its source matters.
+#[derive(Debug)]
+struct LifetimeFlag {
+    days: u16,
+    is_chosen: bool,
+}
+
+impl Args for LifetimeFlag {
+    fn augment_args(command: Command) -> Command {
+        let flag = Arg::new("days")
+            .long("days")
+            .value_name("DAYS")
+            .help("Lifetime of the sites' certificates; if it is given, those with another one are renewed")
+            .default_value("365")
+            .value_parser(clap::value_parser!(u16).range(1..));
+        command.arg(flag)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for LifetimeFlag {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(Self {
+            days: matches.get_one("days").copied().unwrap_or_default(),
+            is_chosen: matches.value_source("days") == Some(ValueSource::CommandLine),
+        })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
 }
 
 const EXAMPLES: &str = "\
@@ -77,6 +128,8 @@ Examples:
   quipu init lima
   # Change a setting of all sites
   quipu init --set maxmemory=8gb
+  # Add a user
+  quipu init --user 'billing=~bill:* +@all -@dangerous'
   # Renew all certificates
   quipu init --renew";
 
@@ -89,6 +142,11 @@ struct Step {
 impl InitCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let directory = self.dir.as_deref().unwrap_or(Path::new("cluster"));
+        let changes = [
+            self.renew_ca.then_some(AuthorityChange::Renew),
+            self.replace_ca.then_some(AuthorityChange::Replace),
+            self.retire_ca.then_some(AuthorityChange::Retire),
+        ];
         let request = InitRequest {
             directory,
             sites: &self.sites,
@@ -97,15 +155,29 @@ impl InitCommand {
             settings: &self.set,
             alt_names: &self.alt_name,
             metrics_port: self.metrics_port,
-            days: self.days,
+            days: self.lifetime.days,
+            has_chosen_days: self.lifetime.is_chosen,
             is_local: self.local,
             renews: self.renew,
-            renews_ca: self.renew_ca,
+            authority: changes.into_iter().flatten().next(),
+            users: &self.user,
+            retired_passwords: &self.retire_password,
             is_default_directory: self.dir.is_none(),
         };
         let result = init(&request).map_err(Exit::usage)?;
 
-        let steps = next_steps(directory, &result);
+        let mut steps = next_steps(directory, &result);
+        if self.replace_ca {
+            steps.push(Step {
+                text: "Once all sites and clients have it, renew the certificates, and copy them. Then stop trusting the \
+                       old CA with --retire-ca."
+                    .to_owned(),
+                commands: vec![format!(
+                    "quipu init --dir {} --renew",
+                    shell_quote(directory.display())
+                )],
+            });
+        }
         if self.json {
             print_json(directory, &result, &steps);
         } else {
@@ -255,24 +327,8 @@ fn next_steps(directory: &Path, result: &Initialized) -> Vec<Step> {
         );
     }
 
-    let has_changed = |name: &str| changed.iter().any(|(_, file)| *file == name);
-    if has_changed("site.crt") {
-        add(
-            "Restart no site: each loads its new certificate within seconds.",
-            Vec::new(),
-        );
-    }
-    if has_changed("nats.crt") {
-        add(
-            "Let each NATS server load its certificate:",
-            vec!["nats-server --signal reload".to_owned()],
-        );
-    }
-    if has_changed("quipu.conf") {
-        add(
-            "A site reads quipu.conf at its start, so restart one site at a time. A new list of peers alone needs no restart.",
-            Vec::new(),
-        );
+    for (text, command) in activations(result, &changed) {
+        add(text, Vec::from_iter(command.map(str::to_owned)));
     }
     if written().any(|file| file == "prometheus.yml") {
         add(
@@ -311,5 +367,35 @@ fn next_steps(directory: &Path, result: &Initialized) -> Vec<Step> {
         text,
         commands: Vec::new(),
     }));
+    steps
+}
+
+/// Returns the steps that put the changed files of running servers into effect, each with its command if it has one.
+fn activations(
+    result: &Initialized,
+    changed: &[(&str, &str)],
+) -> Vec<(&'static str, Option<&'static str>)> {
+    let has_changed = |name: &str| changed.iter().any(|(_, file)| *file == name);
+    let is_site = |name: &str| result.sites.iter().any(|site| site.name == name);
+    let mut steps = Vec::new();
+
+    if result.sites.iter().any(|site| site.needs_restart) {
+        let text = "A site reads quipu.conf at its start, so restart one site at a time.";
+        steps.push((text, None));
+    } else if has_changed("quipu.conf") {
+        steps.push(("An added peer needs no restart.", None));
+    }
+    if has_changed("site.crt") || has_changed("ca.crt") {
+        let text = "Each site loads its new certificates within seconds, without a restart.";
+        steps.push((text, None));
+    }
+    if changed.iter().any(|(server, _)| !is_site(server)) {
+        let text = "Let each NATS server load its certificates:";
+        steps.push((text, Some("nats-server --signal reload")));
+    }
+    if has_changed("users.acl") {
+        let text = "Log in to one site as admin, and send this command. It gives all sites the users of the file:";
+        steps.push((text, Some("ACL LOAD")));
+    }
     steps
 }
