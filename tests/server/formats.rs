@@ -209,6 +209,9 @@ fn check_shared_log(set: &Path) {
     expect_replies(&site, &set.join("shared-log-replies"));
 }
 
+/// A part of the error with which a copied directory refuses a removal.
+const RESTORED: &str = "this site was restored";
+
 /// Commands whose replies are lists in any order.
 const UNORDERED: [&str; 6] = ["SMEMBERS", "SINTER", "SDIFF", "HKEYS", "HGETALL", "KEYS"];
 
@@ -218,6 +221,11 @@ fn run_commands<'a>(site: &Site, commands: impl Iterator<Item = &'a str>) -> Str
     let mut client = site.client();
     let answer = |command: &str| {
         let mut reply = client.call(command);
+        // A fixture is a copy, and the other member of its cluster does not run.
+        if reply.contains(RESTORED) {
+            client.expect(&[("QUIPU.FORGET paris", ":1")]);
+            reply = client.until(command, |reply| !reply.contains(RESTORED));
+        }
         if UNORDERED.iter().any(|word| command.starts_with(word)) {
             let mut parts: Vec<&str> = reply.trim_matches(['*', '[', ']']).split(' ').collect();
             parts.sort_unstable();

@@ -292,6 +292,7 @@ fn a_restored_site_removes_nothing_until_it_has_caught_up() {
     ]);
     assert!(is_refused(&client.call("EXEC")));
 
+    tokyo.options = format!("--peer 127.0.0.1:{}", paris.port);
     tokyo.restart();
     let previous = client.until("GETSET k 0", |reply| !is_refused(reply));
     assert_eq!(previous, "\"new\"");

@@ -487,7 +487,8 @@ fn stop(cluster: &mut Cluster) -> Result<(), String> {
 /// Counts with an ID, and returns true if that is still known two days later.
 fn keeps_an_old_id(cluster: &mut Cluster) -> Result<bool, String> {
     cluster.call_and_commit(0, "QUIPU.INCRBY views 1 ID x");
-    cluster.run(2000)?;
+    // All members must have it on disk before the time jumps, because the search for old IDs runs only every few hours.
+    cluster.run(6000)?;
     cluster.skipped += 48 * HOUR;
     cluster.run(5000)?;
     Ok(cluster.site(0).inspect().keys.has_ids())

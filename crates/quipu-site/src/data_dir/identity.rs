@@ -13,7 +13,7 @@
 
 use std::io;
 
-use super::{File, Files, read_all, replace_with};
+use super::{File, Files, has_manifest, read_all, replace_with};
 use crate::site::Opened;
 
 pub(super) const NAME: &str = "identity";
@@ -141,8 +141,10 @@ pub fn is_restored(files: &impl Files) -> io::Result<bool> {
 }
 
 /// Marks a directory as restored if it has data, but no id of its own. Call it before [`identify`].
+///
+/// A directory of format 4 has neither an id nor a manifest, and counts as the original.
 pub fn mark_if_copied(files: &impl Files, content: &Opened) -> io::Result<()> {
-    if content.has_cluster() && !is_original(files)? {
+    if content.has_cluster() && has_manifest(files)? && !is_original(files)? {
         mark_restored(files, true)?;
     }
     Ok(())
