@@ -209,9 +209,6 @@ fn check_shared_log(set: &Path) {
     expect_replies(&site, &set.join("shared-log-replies"));
 }
 
-/// A part of the error with which a copied directory refuses a removal.
-const RESTORED: &str = "this site was restored";
-
 /// Commands whose replies are lists in any order.
 const UNORDERED: [&str; 6] = ["SMEMBERS", "SINTER", "SDIFF", "HKEYS", "HGETALL", "KEYS"];
 
@@ -221,11 +218,6 @@ fn run_commands<'a>(site: &Site, commands: impl Iterator<Item = &'a str>) -> Str
     let mut client = site.client();
     let answer = |command: &str| {
         let mut reply = client.call(command);
-        // A fixture is a copy, and the other member of its cluster does not run.
-        if reply.contains(RESTORED) {
-            client.expect(&[("QUIPU.FORGET paris", ":1")]);
-            reply = client.until(command, |reply| !reply.contains(RESTORED));
-        }
         if UNORDERED.iter().any(|word| command.starts_with(word)) {
             let mut parts: Vec<&str> = reply.trim_matches(['*', '[', ']']).split(' ').collect();
             parts.sort_unstable();
@@ -281,9 +273,15 @@ pub(crate) fn copy_directory(from: &Path, to: &Path) {
 fn start_from_fixture(recorded: &Path, options: &str) -> Site {
     let dir = temp_dir();
     copy_directory(recorded, &dir.path().join("data"));
-    Site::start_in(
-        dir,
-        "tokyo",
-        &format!("{ANNOUNCE_NOTHING} {KEEP_IDS} {options}"),
-    )
+    let options = format!("{ANNOUNCE_NOTHING} {KEEP_IDS} {options}");
+    let mut site = Site::start_in(dir, "tokyo", &options);
+
+    // The copy stands for the original, which would not wait for the other member before it removes data.
+    let marker = site.dir.path().join("data/restored");
+    if marker.exists() {
+        site.kill();
+        fs::remove_file(marker).unwrap();
+        site.restart();
+    }
+    site
 }
