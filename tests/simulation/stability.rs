@@ -92,6 +92,31 @@ fn a_restored_site_cannot_catch_up_with_another_restored_one() {
     });
 }
 
+/// The members do not know the copy, so they fold sums that it lacks.
+#[test]
+#[ignore = "slow: long simulation"]
+fn a_copy_that_starts_as_a_new_site_resets_nothing_until_it_has_caught_up() {
+    play(&ONLY_WALS, |cluster| {
+        cluster.call_and_commit(0, "INCRBY usage 1000");
+        cluster.converge()?;
+        cluster.sync(1);
+        let disk = cluster.machines[1].disk.copy();
+        count_in_two_starts(cluster)?;
+
+        let copy = cluster.add_machine(Voter);
+        cluster.machines[copy].disk = disk;
+        cluster.disconnect(&[copy]);
+        cluster.start(copy);
+        cluster.run(3000)?;
+        check_refusals(cluster, copy)?;
+
+        cluster.heal();
+        await_catching_up(cluster, copy)?;
+        cluster.call_and_commit(copy, "DEL usage");
+        expect(cluster, &[("EXISTS usage", "0")])
+    });
+}
+
 /// The only site of a shared log reads its own `DEL` there, after a crash has taken it from the WAL.
 #[test]
 fn a_lost_removal_that_returns_from_the_shared_log_removes_what_it_had_seen() {
