@@ -141,38 +141,17 @@ fn simultaneous_drains() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn moves_of_voters() {
-    // A range that is drained to two holders has a fixed home, whose decisions survive a power cut only with
-    // `--fsync always`.
-    let synced = Profile {
+    let profile = Profile {
         name: "moves, drains and power cuts with an elected home",
         ranges: 2,
         roles: &[Voter; 4],
         uses_shared_log: true,
-        durabilities: &[Durability::Synced],
         latencies: &[1, 10],
         duration: 10_000,
         faults: MOVES_AND_KILLS,
         ..USUAL
     };
-    let unsynced = Profile {
-        name: "moves and drains with an elected home",
-        durabilities: USUAL.durabilities,
-        faults: &[
-            MoveRange,
-            MoveRange,
-            Drain,
-            DrainTwo,
-            FailLayout,
-            LoseAnnouncements,
-            Kill,
-            Kill,
-            Stop,
-            Isolate,
-            Heal,
-        ],
-        ..synced
-    };
-    search(SEEDS / 2, &[synced, unsynced]);
+    search(SEEDS, &[profile]);
 }
 
 /// A scenario: NATS begins to fail at about the time at which two servers are drained. Random faults follow.

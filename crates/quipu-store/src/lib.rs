@@ -134,7 +134,7 @@ pub use revisions::{Revisions, apply_revisions, set_shared_field};
 pub use script::state::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use script::{Caller, DirectCaller, Gauges, Script, host_commands, run_function_command};
 pub use store::batch_errors::{BatchErrors, OUTBOX_LIFETIME};
-pub use store::elections::AwaitedElection;
+pub use store::elections::{AwaitedElection, Interim};
 pub use store::omissions::USER_PREFIX;
 pub use store::parking::{carry_parking, record_parking, void_parking};
 pub use store::races::{

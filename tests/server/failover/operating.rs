@@ -538,3 +538,26 @@ fn forgetting_a_voter_suspends_failover_only_without_a_replacement() {
     rome.stop();
     assert!(forget("rome").contains("fewer than three"));
 }
+
+#[test]
+fn a_home_without_enough_voters_syncs_each_kind_of_decision() {
+    let site = Site::start("paris", "--failover --fsync no");
+    let mut client = site.client();
+    client.until("QUIPU.CONSISTENCY ids: STRONG", |reply| reply == "+OK");
+
+    let decisions: [&[&str]; 6] = [
+        &["SET lock ann NX"],
+        &["INCR ids:orders"],
+        &["RPUSH jobs a", "BLPOP jobs 0"],
+        &["EVAL \"return redis.call('INCR', KEYS[1])\" 1 plain"],
+        &["WATCH plain", "MULTI", "SET plain 0", "EXEC"],
+        &["MULTI", "GET plain", "DEL plain", "EXEC"],
+    ];
+    for lines in decisions {
+        let before = site.info("log_fsyncs");
+        for line in lines {
+            assert!(!client.call(line).starts_with('-'), "{line}");
+        }
+        assert!(site.info("log_fsyncs") > before, "{lines:?}");
+    }
+}

@@ -91,6 +91,14 @@ impl Context<'_> {
         )
     }
 
+    /// Records an interim decision if the transaction needs its home. Call it before one that writes runs here: it can
+    /// be a decision although none of its commands is.
+    pub fn record_if_decision(&self, site: &mut Site) {
+        if self.placement_of_transaction(site) != Placement::Everywhere {
+            site.store.homes.interim.record_decision();
+        }
+    }
+
     /// Checks that a count with the option `LOCAL` needs no home, even if this site is the home.
     ///
     /// # Errors

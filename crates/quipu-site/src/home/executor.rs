@@ -18,7 +18,7 @@ use quipu_store::{
 
 use super::channels;
 use super::readiness::Readiness;
-use super::routing::{CommandCall, SEVERAL};
+use super::routing::{CommandCall, SEVERAL, home_of};
 use super::script_reads::ReadList;
 use super::watch::is_digest;
 use crate::protocol::{Effect, Publication, Task, arg_slices, begins_batch, is_list_reads};
@@ -517,6 +517,12 @@ impl Caller for TaskCaller<'_> {
         } = &mut self.scope;
         if let Err(error) = self.readiness.check_home(call, store, replica) {
             return out.error(&error.to_string());
+        }
+        if command.writes
+            && store.homes.interim.is_active()
+            && home_of(self.task, store, replica).is_some()
+        {
+            store.homes.interim.record_decision();
         }
 
         let mut run = |out: &mut dyn Output| match source {

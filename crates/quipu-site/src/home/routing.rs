@@ -120,6 +120,27 @@ pub(crate) fn placement(store: &Store, call: CommandCall<'_>, reads_here: bool) 
     }
 }
 
+/// Records an interim decision if a call that is about to run in this store is a write that needs its home.
+#[inline(never)]
+pub(crate) fn record_if_decision(store: &mut Store, call: CommandCall<'_>) {
+    let is_valid_write = call.command.writes && call.command.takes(call.arguments.len() + 1);
+    if is_valid_write && placement(store, call, true) != Placement::Everywhere {
+        store.homes.interim.record_decision();
+    }
+}
+
+/// Does the same for a call of a script. Any write of a script is a decision, unless its keys are in the mode `local`.
+pub(crate) fn record_if_decision_of_script(
+    store: &mut Store,
+    command: &CommandSpec,
+    call: &[&[u8]],
+) {
+    let is_decided = |key: &&[u8]| store.homes.mode_of(key) >= Mode::Decisions;
+    if command.writes && command.keys_of(call).iter().any(is_decided) {
+        store.homes.interim.record_decision();
+    }
+}
+
 /// Returns the placement of a command that changes all keys: the home of the first strong prefix. The presets that
 /// every new cluster has count only if a strong key exists, so they alone do not make a flush need a home. Returns
 /// [`Placement::Several`] if another home of strong keys is not linked.

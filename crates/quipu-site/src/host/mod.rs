@@ -316,13 +316,13 @@ impl<D: Disk, C> Host<D, C> {
             && self.site.shared_log_confirmed_offset().is_none()
     }
 
-    /// Hands the appended frames to the disk, and requests the sync that a sale, a vote or a barrier waits for.
+    /// Hands the appended frames to the disk, and requests the sync that a sale, a decision, a vote or a barrier waits for.
     fn write(&mut self) {
         let holdback = self.site.replica.holdback();
         let is_urgent = !self.held.is_empty() || holdback.has_unwritten_results(&self.wal);
         self.wal.write(is_urgent);
 
-        if holdback.has_unsynced_escrow(&self.wal) || self.site.syncs.is_due(&self.wal) {
+        if holdback.awaits_sync(&self.wal) || self.site.syncs.is_due(&self.wal) {
             self.wal.request_sync();
         }
     }

@@ -150,8 +150,8 @@ impl<D: Disk, C> Host<D, C> {
         // Reads go on while the WAL is stuck, so they cannot wait for the writes of others.
         let mut is_stuck = self.wal.has_error();
 
-        // A power cut must not undo a sale, whatever the durability of other writes.
-        if self.site.replica.holdback().has_unsynced_escrow(&self.wal) {
+        // A power cut must not undo a sale or an interim decision, whatever the durability of other writes.
+        if self.site.replica.holdback().awaits_sync(&self.wal) {
             durable = durable.min(self.wal.synced());
         }
         if self.wal.durability() == Durability::SharedLog {

@@ -1,6 +1,8 @@
 //! The rules of the host that need large values, a paused script or a small disk. The simulator checks the others.
 
-use quipu_store::{CommandSpec, Database, EvictionOrder, Frame, Policy, Replies};
+use quipu_store::{
+    AwaitedElection, CommandSpec, Database, EvictionOrder, Frame, Mode, Policy, Replies,
+};
 
 use super::{
     Action, Dependency, Disk, DiskSpace, Durability, Evictor, Host, HostContext, Intake,
@@ -221,6 +223,54 @@ fn only_linearizable_reads_wait_for_the_writes_of_others() {
     assert!(host.must_hold(dependency));
     dependency.end_batch();
     assert!(!host.must_hold(dependency));
+}
+
+#[test]
+fn decisions_wait_for_a_sync_exactly_while_an_election_is_awaited() {
+    let cases = [
+        ("SET lock a NX", true),
+        ("SET strong:key a", true),
+        ("LPOP jobs", true),
+        ("QUIPU.HOME * tokyo", true),
+        ("INCR views", false),
+        ("SET local:lock a NX", false),
+    ];
+    let reasons = [
+        None,
+        Some(AwaitedElection::First),
+        Some(AwaitedElection::Suspended),
+    ];
+
+    for ((line, is_decision), reason) in cases
+        .into_iter()
+        .flat_map(|case| reasons.map(|it| (case, it)))
+    {
+        let mut host = host();
+        let store = &mut host.site.store;
+        store.write_reserved(b"tokyo", b"address");
+        store.set_mode(b"strong:", Some(Mode::Strong));
+        store.set_mode(b"local:", Some(Mode::Local));
+        store.set_awaited_election(b"", reason);
+        call(store, Database::STORED, "RPUSH jobs a");
+        host.commit(IDLE);
+        host.wal.sync_blocking();
+
+        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        host.site
+            .execute(Database::STORED, &args, &mut Replies::default());
+        let mut dependency = Dependency::default();
+        host.record_write(&mut dependency);
+        host.hold("alice", dependency);
+        host.commit(IDLE);
+
+        let must_wait = is_decision && reason.is_some();
+        assert_eq!(host.has_held_replies(), must_wait, "{line} {reason:?}");
+        assert_eq!(host.wal.has_sync_request, must_wait, "{line} {reason:?}");
+
+        host.wal.sync_blocking();
+        host.on_disk_progress(IDLE);
+        assert!(!host.has_held_replies(), "{line} {reason:?}");
+    }
 }
 
 #[test]

@@ -5,7 +5,7 @@
 //! again. For the same reason, it must know that it has handed its keys to an elected home.
 //!
 //! Results wait until they are *durable*, as far as the fsync policy promises. Sales and transfers wait until they are
-//! *synced*, that is, on disk.
+//! *synced*, that is, on disk. So do *interim decisions*: those of a fixed home that stands in for an elected one.
 
 use crate::protocol::WalOffset;
 use crate::wal::Wal;
@@ -17,8 +17,10 @@ pub(crate) struct Holdback {
     results: WalOffset,
     /// The end of the WAL after the latest sale or transfer, of units or of keys.
     escrow: WalOffset,
+    /// The end of the WAL after the latest interim decision.
+    interim: WalOffset,
     /// True while the directory is marked as behind, so that a restart would first catch up with all members. Results
-    /// may then be sent unsynced.
+    /// and interim decisions may then be sent unsynced.
     is_marked_behind: bool,
     /// True if frames were held back since the last call of `take_withheld`.
     has_withheld: bool,
@@ -35,13 +37,23 @@ impl Holdback {
         self.escrow = end;
     }
 
+    pub(super) const fn record_interim(&mut self, end: WalOffset) {
+        assert!(
+            end.0 >= self.interim.0,
+            "the WAL has shrunk below a decision"
+        );
+        self.interim = end;
+    }
+
     pub(super) const fn set_marked_behind(&mut self, is_marked_behind: bool) {
         self.is_marked_behind = is_marked_behind;
     }
 
     /// Returns the WAL position up to which this site's own frames may be sent, and records if that withholds any.
     pub(super) fn sendable_offset(&mut self, wal: &dyn Wal) -> WalOffset {
-        let results = if self.has_unwritten_results(wal) {
+        let results = if self.has_unsynced_interim(wal) && !self.is_marked_behind {
+            wal.synced()
+        } else if self.has_unwritten_results(wal) {
             wal.durable()
         } else {
             wal.end()
@@ -64,7 +76,16 @@ impl Holdback {
         self.results > WalOffset::ZERO && self.results > wal.durable() && !self.is_marked_behind
     }
 
-    pub(crate) fn has_unsynced_escrow(&self, wal: &dyn Wal) -> bool {
+    /// Returns true if replies must wait for a sync, whatever the fsync policy is.
+    pub(crate) fn awaits_sync(&self, wal: &dyn Wal) -> bool {
+        self.has_unsynced_escrow(wal) || self.has_unsynced_interim(wal)
+    }
+
+    fn has_unsynced_interim(&self, wal: &dyn Wal) -> bool {
+        self.interim > WalOffset::ZERO && self.interim > wal.synced()
+    }
+
+    fn has_unsynced_escrow(&self, wal: &dyn Wal) -> bool {
         self.escrow > WalOffset::ZERO && self.escrow > wal.synced()
     }
 

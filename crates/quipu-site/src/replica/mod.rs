@@ -153,8 +153,8 @@ impl Replica {
         replica
     }
 
-    /// Appends the store's changes since the last commit to the WAL. If they include a sale, a transfer of units or a
-    /// move to the elected home, they are held back from peers until they are synced.
+    /// Appends the store's changes since the last commit to the WAL. If they include a sale, a transfer of units, an
+    /// interim decision or a move to the elected home, they are held back from peers until they are synced.
     pub(crate) fn commit(&mut self, store: &mut Store, wal: &mut dyn Wal, now: Now) {
         for frame in store.take_frames() {
             wal.append(frame, now.monotonic);
@@ -162,6 +162,9 @@ impl Replica {
         // Both flags must be reset, so this is `|` and not `||`.
         if store.directories.take_traded() | store.homes.take_handed_to_raft_group() {
             self.holdback.record_escrow(wal.end());
+        }
+        if store.homes.interim.take_decided() {
+            self.holdback.record_interim(wal.end());
         }
     }
 

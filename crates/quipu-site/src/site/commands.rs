@@ -5,6 +5,7 @@
 use quipu_store::{CommandSpec, Database, ErrorReply, Output, ReplayCall, Translation};
 
 use super::Site;
+use crate::home::routing::{self, CommandCall};
 
 /// The client for which a command runs.
 #[derive(Clone, Copy, Debug)]
@@ -29,7 +30,10 @@ impl Site {
     /// Looks up and runs a command at this site, whichever site is the home of its keys. `call` begins with
     /// the command's name.
     pub fn execute(&mut self, database: Database, call: &[&[u8]], out: &mut dyn Output) {
-        quipu_store::execute(&mut self.store, database, call, out);
+        match CommandSpec::find(call) {
+            Some(command) => self.run(database, command, &call[1..], out),
+            None => quipu_store::reject_unknown(call, out),
+        }
     }
 
     /// Runs a command that the runtime has already looked up and checked. `args` do not include its name.
@@ -42,6 +46,14 @@ impl Site {
         args: &[&[u8]],
         out: &mut dyn Output,
     ) {
+        if self.store.homes.interim.is_active() {
+            let call = CommandCall {
+                database,
+                command,
+                arguments: args,
+            };
+            routing::record_if_decision(&mut self.store, call);
+        }
         quipu_store::run(&mut self.store, database, command, args, out);
     }
 

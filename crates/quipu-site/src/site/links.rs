@@ -155,6 +155,13 @@ impl Site {
             .max()
     }
 
+    /// Returns true while a fixed home stands in for an elected one. Its *interim* decisions are on disk before anybody
+    /// learns of them.
+    #[inline]
+    pub const fn is_interim(&self) -> bool {
+        self.store.homes.interim.is_active()
+    }
+
     /// Returns the state of a peer that has been linked since this site's start.
     pub fn peer(&self, name: NodeName) -> Option<&Peer> {
         self.peers.get(name)

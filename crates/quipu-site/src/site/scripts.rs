@@ -7,6 +7,7 @@ use quipu_store::{
 };
 
 use super::Site;
+use crate::home::routing;
 use crate::replica::{DISK_FULL, Rejection};
 
 /// The runtime's side of a running script: it checks and executes the commands that the script calls.
@@ -58,6 +59,10 @@ impl<H: ScriptHost> Caller for HostCaller<'_, H> {
     }
 
     fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
+        let store = self.store();
+        if store.homes.interim.is_active() {
+            routing::record_if_decision_of_script(store, command, args);
+        }
         self.0.call(command, args, out);
     }
 

@@ -14,7 +14,7 @@ use serde_bytes::Bytes;
 
 use super::Store;
 use super::elected_share::{elected_directory, name_heir};
-use super::elections::{self, AwaitedElection};
+use super::elections::{self, AwaitedElection, Interim};
 use super::fences::{Fences, MAX_EPOCH, Uncertainty, legacy_token};
 use super::legacy;
 use super::locks::{locks_to_prolong, prolong};
@@ -80,6 +80,8 @@ pub struct HomeMap {
     successor: Option<NodeName>,
     /// True while a decision runs. The strings that it writes can be locks.
     is_deciding: bool,
+    /// The decisions of a fixed home that stands in for an elected one.
+    pub interim: Interim,
 }
 
 impl HomeMap {
@@ -532,6 +534,13 @@ impl Store {
         all
     }
 
+    /// Reads from the reserved key whether any prefix waits for an elected home.
+    pub(super) fn read_awaited_elections(&mut self) {
+        let is_awaited = |(field, _): (&[u8], _)| field.starts_with(elections::FIELD);
+        let is_active = self.reserved_pairs().any(is_awaited);
+        self.homes.interim.set_active(is_active);
+    }
+
     /// Makes a prefix wait for an elected home, or ends that with `None`.
     pub fn set_awaited_election(&mut self, prefix: &[u8], reason: Option<AwaitedElection>) {
         let field = [elections::FIELD, prefix].concat();
@@ -549,6 +558,9 @@ impl Store {
 
     /// Writes a move. `from` is the previous home, or empty if the move is forced. `time` is the clock of that home.
     fn move_home(&mut self, prefix: &[u8], site: &str, from: String, time: u64) {
+        // A home that has lost its move in a power cut would decide beside its successor.
+        self.homes.interim.record_decision();
+
         let is_forced = from.is_empty();
         let group_directory = elected_directory(self);
         let home = Home {

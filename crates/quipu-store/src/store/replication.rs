@@ -260,12 +260,14 @@ impl Store {
         self.tracking.on_change(key);
     }
 
-    /// Reloads the state that is derived from the reserved key: the function libraries, the event filters and the
-    /// numbering of the databases. After a `SWAPDB`, it notifies the clients that watch, await or track keys.
+    /// Reloads the state that is derived from the reserved key: the function libraries, the event filters, the awaited
+    /// elections and the numbering of the databases. After a `SWAPDB`, it notifies the clients that watch, await or track
+    /// keys.
     pub(crate) fn read_reserved(&mut self) {
         self.draft_sync.on_metadata_change();
         self.scripts.forget_libraries();
         self.read_event_filters();
+        self.read_awaited_elections();
 
         let new = self
             .reserved_field(Databases::FIELD)

@@ -128,6 +128,8 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
             session.check_local(server, range, &queue)?;
         }
         if writes {
+            session.record_if_decision(server, range, &queue)?;
+
             // Other sites can then report their concurrent writes to these keys as races. The home does the same for a
             // forwarded transaction.
             let site = server.site_mut(range)?;

@@ -206,6 +206,25 @@ impl Session {
         Ok(())
     }
 
+    /// Makes the reply to a transaction that runs here wait for a sync, if it is an interim decision.
+    pub(in crate::client) fn record_if_decision(
+        &self,
+        server: &mut Server,
+        range: u16,
+        queue: &[Queued],
+    ) -> Result<()> {
+        if server.site(range)?.is_interim() {
+            let watched: Vec<_> = self.transaction.watched().collect();
+            let cx = Context {
+                queue: Some(queue),
+                watched: &watched,
+                ..self.context(server, range)
+            };
+            cx.record_if_decision(server.site_mut(range)?);
+        }
+        Ok(())
+    }
+
     /// Fails if a count has the option `LOCAL`, and needs a home.
     pub(in crate::client) fn check_local(
         &self,
