@@ -117,14 +117,14 @@ pub use format::{DISK_REPORTS, FORMAT, OLDEST, OLDEST_WRITTEN};
 pub use frame::{Frame, FrameError, affects, keys_of, results_of};
 pub use generic::databases::count_keys;
 pub use generic::homes::move_home;
-pub use generic::keys::{matching_keys, scan_keys};
+pub use generic::keys::{matching_keys, scan_keys, scan_tag};
 pub use keyspace::{Keyspace, PREFETCHED};
 pub use mode::{Mode, UnknownMode, prefix_of, prefix_warning};
 pub use number::parse_integer;
 pub use presets::{Preset, presets};
 pub use protocol::{
-    ErrorReply, NOT_INTEGER, Output, Recording, Replies, Reply, ReplyErrorKind, elements_of,
-    glob_matches, play, split_replies,
+    ErrorReply, NOT_INTEGER, Output, Recording, Replies, Reply, ReplyErrorKind, ScanCursor,
+    elements_of, glob_matches, play, split_replies,
 };
 pub use quipu_rdb::Omission;
 pub use replay::{

@@ -1,6 +1,6 @@
 //! Sentinel clients, Pub/Sub, blocking commands, `WAIT` and long scripts with an elected home.
 
-use quipu_testkit::{Signal, Site};
+use quipu_testkit::{Signal, Site, wait_for};
 
 use super::{Voters, quipu, replication_field, retry_while_loading, until_field};
 use crate::check_concurrently;
@@ -178,4 +178,44 @@ pub(super) fn check_long_script(site: &Site) {
 fn a_long_script_causes_no_election() {
     let voters = Voters::start();
     check_long_script(&voters.sites[voters.roles()[1]]);
+}
+
+#[test]
+#[ignore = "slow: waits in real time"]
+fn a_scan_returns_all_keys_although_a_restarted_site_becomes_the_leader() {
+    let mut voters = Voters::start_with(["--failover --consistency strong", "", ""]);
+    let [_, next, asking] = voters.roles();
+    let mut client = voters.sites[asking].client();
+    let writes = (0..400).map(|key| format!("SET key:{key} 1"));
+    let removals = (0..200).map(|key| format!("DEL key:{key}"));
+    client.pipeline(&writes.chain(removals).collect::<Vec<_>>());
+
+    // The snapshot has no gaps for the deleted keys.
+    let site = &voters.sites[next];
+    site.client().until("DBSIZE", |size| size == ":200");
+    let snapshots = || {
+        site.files()
+            .filter(|name| name.starts_with("copy-") && !name.contains('.'))
+            .max()
+    };
+    let before = snapshots();
+    site.client().call("BGREWRITEAOF");
+    wait_for("the snapshot", || (snapshots() != before).then_some(()));
+    voters.sites[next].stop();
+    voters.restart(next);
+    voters.until_healthy();
+
+    let mut pages = client.call("SCAN 0 COUNT 100");
+    let mut cursor = pages.split('"').nth(1).unwrap().to_owned();
+    let name = super::NAMES[next];
+    quipu(&voters.sites[asking], &format!("home {name}"));
+    until_field(&voters.sites[asking], "home_leader", name);
+
+    while cursor != "0" {
+        let page = client.call(&format!("SCAN {cursor} COUNT 100"));
+        page.split('"').nth(1).unwrap().clone_into(&mut cursor);
+        pages += &page;
+    }
+    let missed = (200..400).filter(|key| !pages.contains(&format!("\"key:{key}\"")));
+    assert_eq!(missed.count(), 0);
 }

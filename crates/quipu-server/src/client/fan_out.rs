@@ -1,16 +1,13 @@
 //! Routes a command to one or all shards, on a server that has several.
 
 use quipu_site::Placement;
-use quipu_store::{CommandSpec, Database, Routing};
+use quipu_store::{CommandSpec, Database, Routing, ScanCursor};
 
 use super::commands::{self, Response, Result};
 use super::session::Session;
 use crate::server::Server;
 use crate::shard::{Global, Shard};
 use crate::slots::slot;
-
-/// The number of low bits of a `SCAN` cursor that hold the position within a shard. The high bits hold the range.
-const CURSOR_BITS: u32 = 32;
 
 /// A call of a known command, with the range to which it was routed.
 #[derive(Clone, Copy)]
@@ -212,37 +209,52 @@ pub(super) fn read_across_shards(
 }
 
 /// Runs `SCAN`. It continues with the next shard when one has no more keys.
+///
+/// The cursor's position is the cell times the number of listed ranges, plus the index of the range. Its tag covers that
+/// list too, so the scan begins again after a move or a split.
 fn scan(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let page = |next: u64, keys: Vec<&[u8]>| {
         Response::Array(vec![next.to_string().into(), Response::array(keys)])
     };
-    let cursor: u64 = String::from_utf8_lossy(args[0])
-        .parse()
-        .map_err(|_| "ERR invalid cursor")?;
+    let mut cursor = ScanCursor::parse(args[0])?;
 
-    let mut rest = server
-        .listed_ranges()
-        .into_iter()
-        .skip_while(|range| u64::from(*range) < cursor >> CURSOR_BITS);
-    let Some(range) = rest.next() else {
+    let ranges = server.listed_ranges();
+    let count = ranges.len() as u64;
+    let list_digest = ranges.iter().fold(0_u64, |digest, range| {
+        digest
+            .wrapping_mul(65_537)
+            .wrapping_add(u64::from(*range) + 1)
+    });
+    let mut tags = Vec::new();
+    for range in ranges {
+        let site = server.site(range)?;
+        let tag = site.scan_tag(site.database(session.database())?);
+        tags.push((range, tag ^ list_digest));
+    }
+    let range_at = |position: u64| {
+        let index = usize::try_from(position.checked_rem(count)?).ok()?;
+        tags.get(index).copied()
+    };
+
+    let has_tag = |(_, tag): (u16, u64)| cursor.has_tag(tag);
+    if cursor.position() > 0 && !range_at(cursor.position()).is_some_and(has_tag) {
+        cursor = cursor.restarted()?;
+    }
+    let Some((range, _)) = range_at(cursor.position()) else {
         return Ok(page(0, Vec::new()));
     };
 
-    let first = u64::from(range) << CURSOR_BITS;
-    let within = cursor.saturating_sub(first).to_string();
+    let (cell, index) = (cursor.position() / count, cursor.position() % count);
     let site = session.use_shard(server, range)?.0.host.site();
     let database = site.database(session.database())?;
-    let args = [&[within.as_bytes()], &args[1..]].concat();
-    let (next, keys) = site.scan_keys(database, &args)?;
+    let (next_cell, keys) = site.scan_keys(database, cell, &args[1..])?;
 
-    // A cursor of 0 ends this shard, so the scan continues with the next one.
-    let next = if next == 0 {
-        rest.next()
-            .map_or(0, |following| u64::from(following) << CURSOR_BITS)
-    } else {
-        first | next as u64
+    let position = match next_cell {
+        Some(cell) => Some(u64::from(cell) * count + index),
+        None => Some(index + 1).filter(|following| *following < count),
     };
-    Ok(page(next, keys))
+    let next = position.and_then(|position| Some(cursor.at(position, range_at(position)?.1)));
+    Ok(page(next.map_or(0, ScanCursor::number), keys))
 }
 
 /// Chooses a listed range with a probability proportional to its number of keys.

@@ -119,16 +119,22 @@ impl Site {
         quipu_store::matching_keys(&self.store, database, pattern)
     }
 
-    /// Returns the next cursor and a page of keys for the arguments of `SCAN`.
+    /// Returns the tag of the table to which the cells of [`Site::scan_keys`] refer.
+    pub fn scan_tag(&self, database: Database) -> u64 {
+        quipu_store::scan_tag(&self.store, database)
+    }
+
+    /// Returns the page of keys that begins at a cell, and the cell of the next page. `options` are those of `SCAN`.
     ///
     /// # Errors
-    /// The arguments are invalid.
+    /// The options are invalid.
     pub fn scan_keys(
         &self,
         database: Database,
-        args: &[&[u8]],
-    ) -> Result<(usize, Vec<&[u8]>), ErrorReply> {
-        quipu_store::scan_keys(&self.store, database, args)
+        cell: u64,
+        options: &[&[u8]],
+    ) -> Result<(Option<u32>, Vec<&[u8]>), ErrorReply> {
+        quipu_store::scan_keys(&self.store, database, cell, options)
     }
 }
 

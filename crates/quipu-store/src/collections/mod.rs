@@ -2,6 +2,7 @@
 //!
 //! - `container.rs`: the interface for expiry, snapshots and merges, which every data type has.
 //! - `table.rs`: a hash table with stable entries. It uses `index.rs`, `buckets.rs`, `slab.rs`, `name.rs` and `cells.rs`.
+//! - `layout.rs`: the tag by which a scan recognizes the table of its cursor.
 //! - `sparse.rs`: values for some cells of a table. `timeline.rs`: cells in the order of a time.
 //! - `memory.rs`: estimates for `MEMORY USAGE`. `cache.rs`: prefetching into the CPU cache.
 //! - `block.rs`: a small hash, set or sorted set in one allocation. `grid.rs`: integers in bit-packed columns.
@@ -22,6 +23,7 @@ mod copy_on_write;
 mod either;
 pub(crate) mod grid;
 mod index;
+mod layout;
 pub(crate) mod lazy_free;
 pub(crate) mod memory;
 pub(crate) mod name;
@@ -41,6 +43,7 @@ pub(crate) use container::Container;
 pub(crate) use copy_on_write::CopyOnWrite;
 pub(crate) use either::Either;
 pub(crate) use index::{Index, PendingLookup};
+pub(crate) use layout::{CellLayout, mix};
 pub use lazy_free::LazyFree;
 pub(crate) use lazy_free::{Garbage, LARGE};
 pub(crate) use sequence::Sequence;

@@ -16,6 +16,7 @@ use smallvec::SmallVec;
 use super::cache;
 use super::cells::Cells;
 use super::index::{Index, PendingLookup};
+use super::layout::CellLayout;
 use super::memory::extrapolate;
 use super::name::{LongNames, Name};
 use super::slab::Slab;
@@ -70,6 +71,7 @@ pub(crate) struct EntryTable<E, const BLOCK: usize> {
     long: LongNames<BLOCK>,
     index: Index,
     hasher: FixedState,
+    layout: CellLayout,
 }
 
 impl<V: Clone> Table<V> {
@@ -101,6 +103,7 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
             long: LongNames::default(),
             index: Index::default(),
             hasher: FixedState::with_seed(seed),
+            layout: CellLayout::new(seed),
         }
     }
 
@@ -140,6 +143,10 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
     /// Returns the cells in use.
     pub(crate) const fn cells(&self) -> &Cells {
         &self.used
+    }
+
+    pub(crate) const fn layout(&self) -> &CellLayout {
+        &self.layout
     }
 
     /// Returns the cell of a name.
@@ -248,7 +255,9 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
             let names = entries.map(|entry| entry.map_or(&[][..], |entry| long.get(entry.name())));
             names.map(|name| hasher.hash_one(name)).collect()
         };
-        index.insert(hasher.hash_one(name), cell, &hashes_of);
+        let hash = hasher.hash_one(name);
+        index.insert(hash, cell, &hashes_of);
+        self.layout.record_insertion(cell, hash);
         cell
     }
 
@@ -259,6 +268,9 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
         self.used.remove(cell);
         let entry = self.entries.take(cell)?;
         self.long.remove(entry.name());
+        if self.is_empty() {
+            self.layout.record_emptied();
+        }
         Some(entry)
     }
 
@@ -299,6 +311,7 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
 
     pub(crate) fn clear(&mut self) {
         (self.entries, self.used, self.long, self.index) = Default::default();
+        self.layout.record_emptied();
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], &E::Value)> {

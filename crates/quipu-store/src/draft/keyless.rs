@@ -4,11 +4,14 @@
 //! The *source* is the leader's real store. The draft *holds* a key once it has loaded it from there, even if the key
 //! does not exist. Only the draft's version of a held key counts. The source keeps the list of the held keys.
 
+use std::collections::BTreeSet;
+
 use crate::command::CommandSpec;
 use crate::database::Database;
-use crate::draft::state::{flush_unheld, held_names, holds, holds_all_of, load};
+use crate::draft::state::{flush_unheld, held_names, holds, holds_all_of, load, open_frames};
+use crate::frame::Parsed;
 use crate::generic::databases::{check_flush, count_keys};
-use crate::generic::keys::{matching_keys, scan_keys, scan_keys_in};
+use crate::generic::keys::{matching_keys, resume_scan, scan_keys_in};
 use crate::protocol::{Args, Output, Result, reply};
 use crate::store::Store;
 
@@ -70,8 +73,8 @@ fn all_keys<'a>(
     keys
 }
 
-/// Pages through the source's cells, so a cursor outlives the draft's copies. Keys without a cell there come
-/// with the first page: their commit may give them a cell that the cursor has passed.
+/// Pages through the source's cells, so a cursor outlives the draft's copies. The first page also has the keys that the
+/// source lacks or is about to remove: their commit may give them a cell that the cursor has passed.
 fn scan(
     draft: &mut Store,
     source: &mut Store,
@@ -82,22 +85,32 @@ fn scan(
     let draft = &*draft;
     let source = &*source;
     let store_of = |name: &[u8]| if holds(source, name) { draft } else { source };
-    let (next, mut keys) = scan_keys_in(source, &store_of, database, args)?;
+    let (scan, tag) = resume_scan(source, database, args)?;
+    let (next, mut keys) = scan_keys_in(source, &store_of, database, &scan);
 
-    let is_first_page = args[0].iter().all(|digit| matches!(digit, b'0' | b'+'));
-    if is_first_page {
-        let everything = i64::MAX.to_string();
-        let (_, held) = scan_keys(
-            draft,
-            database,
-            &[args, &[b"count", everything.as_bytes()]].concat(),
-        )?;
-        keys.extend(
-            held.into_iter()
-                .filter(|key| source.keys.content(&database.name_of(key)).is_none()),
-        );
+    if scan.is_first_page() {
+        let removed = removed_by_open_frames(draft);
+        let listed: BTreeSet<_> = keys.iter().copied().collect();
+        let may_move = |key: &&[u8]| {
+            let name = database.name_of(key);
+            (!source.has(&name) || removed.contains(&*name)) && !listed.contains(key)
+        };
+        let (_, held) = scan_keys_in(draft, &|_| draft, database, &scan.whole());
+        keys.extend(held.into_iter().filter(may_move));
     }
-    reply(out, (next.to_string(), keys))
+    reply(out, (scan.cursor_at(next, tag).to_string(), keys))
+}
+
+/// Returns the stored names from which the open frames remove anything.
+fn removed_by_open_frames(draft: &Store) -> BTreeSet<Vec<u8>> {
+    let mut names = BTreeSet::new();
+    for frame in open_frames(draft) {
+        if let Ok(Parsed { changes, .. }) = Parsed::parse(&frame.bytes) {
+            let removals = changes.iter().filter(|change| !change.can_add_value());
+            names.extend(removals.map(|change| change.key().to_vec()));
+        }
+    }
+    names
 }
 
 fn dbsize(

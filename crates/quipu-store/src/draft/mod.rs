@@ -22,7 +22,7 @@
 //!
 //! **Idle copies are dropped,** unless a pending entry or a blocked client needs them. The leader also drops copies
 //! before it evicts keys. Commands such as `SCAN` combine both stores. They use the source's cursors, which stay valid
-//! when a copy is dropped.
+//! when a copy is dropped. `collections/layout.rs` explains the cursors of a copied collection.
 //!
 //! **There is one recovery path.** After a flush, a snapshot or too many queued changes, the draft drops its copies. It
 //! then applies its pending entries to fresh copies from the source. A new leader inherits entries in the same way.

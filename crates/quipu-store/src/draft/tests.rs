@@ -6,6 +6,7 @@
 
 mod cluster;
 mod random;
+mod scans;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;

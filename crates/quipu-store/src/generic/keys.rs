@@ -6,11 +6,12 @@ use super::databases::{SAME, name_in};
 use super::dump::copy_part;
 use crate::causal::real_expiry;
 use crate::collections::MAX_PACKED_ENTRIES;
+use crate::collections::mix;
 use crate::database::Database;
 use crate::keyspace::{Content, Keyspace, NEVER, View};
 use crate::protocol::{
-    Args, ErrorReply, Null, OK, OptionParser, Output, Result, Scan, Scanned, Status, glob_matches,
-    integer, is, reply, write_map,
+    Args, ErrorReply, Null, OK, OptionParser, Output, Result, Scan, ScanCursor, Scanned, Status,
+    glob_matches, integer, is, reply, write_map,
 };
 use crate::store::class::{GENERIC, NEW};
 use crate::store::{Store, races};
@@ -110,17 +111,41 @@ pub(crate) fn scan(
     args: Args<'_>,
     out: &mut dyn Output,
 ) -> Result {
-    let (next, keys) = scan_keys(store, database, args)?;
-    reply(out, (next.to_string(), keys))
+    let store = &*store;
+    let (scan, tag) = resume_scan(store, database, args)?;
+    let (next, keys) = scan_keys_in(store, &|_| store, database, &scan);
+    reply(out, (scan.cursor_at(next, tag).to_string(), keys))
 }
 
-/// Returns the next cursor and a page of keys, for the arguments of `SCAN`. Fails with the error reply.
+/// Returns the tag that the cursors of a database's keys have in this store.
+pub fn scan_tag(store: &Store, database: Database) -> u64 {
+    let (tag, _) = store.keys.table().layout().start();
+    mix(tag, database.namespace().into())
+}
+
+/// Returns the page of keys that begins at a cell, and the cell of the next page. `options` are those of `SCAN`. The
+/// caller must compare the [tag](scan_tag). Fails with the error reply.
 pub fn scan_keys<'a>(
     store: &'a Store,
     database: Database,
-    args: &[&[u8]],
-) -> Result<(usize, Vec<&'a [u8]>)> {
-    scan_keys_in(store, &|_| store, database, args)
+    cell: u64,
+    options: &[&[u8]],
+) -> Result<(Option<u32>, Vec<&'a [u8]>)> {
+    let scan = Scan::parse(ScanCursor::default().at(cell, 0), options, Scanned::Keys)?;
+    Ok(scan_keys_in(store, &|_| store, database, &scan))
+}
+
+/// Parses the arguments of `SCAN`, and returns the scan that continues in this store, with its tag.
+pub(crate) fn resume_scan<'a>(
+    store: &Store,
+    database: Database,
+    args: Args<'a>,
+) -> Result<(Scan<'a>, u64)> {
+    let mut scan = Scan::parse(ScanCursor::parse(args[0])?, &args[1..], Scanned::Keys)?;
+    let tag = scan_tag(store, database);
+    let len = store.keys.cells_at(database.namespace()).len();
+    scan.resume([tag; 2], tag, len)?;
+    Ok((scan, tag))
 }
 
 /// Like [`scan_keys`], but reads the content of each name from the store that `store_of` returns for it.
@@ -128,14 +153,11 @@ pub(crate) fn scan_keys_in<'a>(
     store: &'a Store,
     store_of: &dyn Fn(&[u8]) -> &'a Store,
     database: Database,
-    args: &[&[u8]],
-) -> Result<(usize, Vec<&'a [u8]>)> {
-    let mut scan = Scan::parse(args[0], &args[1..], Scanned::Keys)?;
+    scan: &Scan<'_>,
+) -> (Option<u32>, Vec<&'a [u8]>) {
     let is_visible =
         |name: &[u8], _: &_| database.key_of(name).is_some() && store_of(name).has(name);
-    // The pattern is for the key, not for its stored name.
-    let pattern = scan.pattern.take();
-    let (next, mut found) = scan.page(
+    let (next, mut found) = scan.page_at(
         store.keys.table(),
         store.keys.cells_at(database.namespace()),
         is_visible,
@@ -145,11 +167,12 @@ pub(crate) fn scan_keys_in<'a>(
         let kind_of = |name| store_of(name).get(name).and_then(Content::kind);
         found.retain(|(name, _)| kind_of(name).is_some_and(|kind| is(wanted, kind.name())));
     }
+    // The pattern is for the key, not for its stored name.
     let keys = found
         .into_iter()
         .filter_map(|(name, _)| database.key_of(name))
-        .filter(|key| pattern.is_none_or(|pattern| glob_matches(pattern, key)));
-    Ok((next, keys.collect()))
+        .filter(|key| scan.matches(key));
+    (next, keys.collect())
 }
 
 /// `OBJECT ENCODING key`.

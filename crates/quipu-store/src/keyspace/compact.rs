@@ -193,7 +193,7 @@ impl Keyspace {
         author: &Author<'_>,
         history: &History,
     ) -> Option<()> {
-        let seed = self.seed;
+        let seed = self.next_seed();
         let cx = ApplyContext {
             author,
             history,

@@ -199,7 +199,7 @@ impl Keyspace {
     }
 
     fn add_to_object(&mut self, cell: u32, by: &Number, history: &History) -> SumUpdate {
-        let Self { me, seed, .. } = *self;
+        let (me, seed) = (self.me, self.next_seed());
         let dot = Dot::new(me, Dot::PENDING);
 
         let mut update = SumUpdate::to(None, by);

@@ -32,9 +32,11 @@ mod uses;
 use std::collections::BTreeSet;
 
 pub(crate) use crate::causal::NEVER;
+use quipu_crdt::ReplicaId;
+
 use crate::causal::{Author, History, INTERVAL, Incarnation};
 use crate::collections::name::Name;
-use crate::collections::{Cells, EntryTable, Garbage, LARGE_BLOCK, LazyFree, Timeline};
+use crate::collections::{Cells, EntryTable, Garbage, LARGE_BLOCK, LazyFree, Timeline, mix};
 use crate::database::{DATABASES, RESERVED, namespace_of};
 use crate::number::Number;
 pub(crate) use crate::types::expiries::Expiry;
@@ -146,6 +148,7 @@ pub struct Keyspace {
     prefetched_cells: Vec<u32>,
     /// The likely cell of the current command's key, which is tried before the index.
     expected: u32,
+    /// The latest result of [`Self::next_seed`].
     seed: u64,
     lazy_free: LazyFree,
     uses: Uses,
@@ -153,7 +156,18 @@ pub struct Keyspace {
 }
 
 impl Keyspace {
+    /// Creates the keyspace of a store. Its tables differ from those of other stores, even if their seeds are equal.
+    pub(crate) fn of_store(id: ReplicaId, seed: u64, me: Incarnation) -> Self {
+        let name = id.node.as_str().bytes().map(u64::from);
+        Self {
+            uses: Uses::new(seed),
+            ..Self::new(name.fold(mix(seed, id.incarnation), mix), me)
+        }
+    }
+
     pub(crate) fn new(seed: u64, me: Incarnation) -> Self {
+        // The seed can be that of another keyspace, whose next ones must not be repeated here.
+        let seed = mix(seed, 0);
         Self {
             table: KeyTable::new(seed),
             side: SideTables::default(),
@@ -233,7 +247,7 @@ impl Keyspace {
     /// whole key has expired.
     #[cold]
     fn hide_fields(&mut self, cell: u32) {
-        let Self { now, seed, .. } = *self;
+        let (now, seed) = (self.now, self.next_seed());
         let mut count = 0;
         self.change_object(cell, &mut |object| count = object.hide_fields(now, seed));
 
@@ -290,6 +304,13 @@ impl Keyspace {
     }
 
     pub(crate) const fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    /// Returns a new seed, for the tables that one change may create. Scans tell tables apart by their seeds.
+    #[inline]
+    pub(crate) const fn next_seed(&mut self) -> u64 {
+        self.seed = self.seed.wrapping_add(1);
         self.seed
     }
 
@@ -408,7 +429,7 @@ impl Keyspace {
     ) -> Vec<Object> {
         let env = Env {
             history,
-            seed: self.seed,
+            seed: self.next_seed(),
         };
         let Self { now, me, .. } = *self;
 

@@ -3,8 +3,10 @@
 //! - `args.rs`: options, numbers and times. `glob.rs`: patterns. `double.rs`: scores as text.
 //! - `output.rs`: the receivers of replies. `reply.rs`: values as replies. `error.rs`: errors.
 //! - `scan.rs`, `random.rs`: the options and replies of `SCAN`, `SRANDMEMBER` and their relatives.
+//! - `cursor.rs`: the number with which a client continues a scan.
 
 mod args;
+mod cursor;
 mod double;
 mod error;
 mod glob;
@@ -18,6 +20,7 @@ pub(crate) use args::{
     index_range, integer, is, keys_and_end, keys_before_timeout, milliseconds, optional_count,
     pop_count, saturating_usize, seconds, unsigned, zero_as_unlimited,
 };
+pub use cursor::ScanCursor;
 pub(crate) use double::{as_integer, format_double};
 pub use error::{ErrorReply, NOT_INTEGER, ReplyErrorKind};
 pub(crate) use error::{ID_CONFLICT, OLDER_SITES, Result, STATE_MISMATCH};

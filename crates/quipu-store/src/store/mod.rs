@@ -277,7 +277,7 @@ impl Store {
     /// random number at each start. `seed` is a secret random number.
     pub fn new(me: ReplicaId, seed: u64) -> Self {
         Self {
-            keys: Keyspace::new(seed, 0),
+            keys: Keyspace::of_store(me, seed, 0),
             pending_frames: PendingFrames::default(),
             recent: RecentFrames::default(),
             eviction: EvictionPool::default(),

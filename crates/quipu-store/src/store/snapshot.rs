@@ -254,7 +254,7 @@ impl Store {
             .map(|frame| Frame::from_bytes(frame.to_vec()));
         store.recent = RecentFrames::restored(removed, frames.collect::<Result<_, _>>()?);
         store.me = store.history.index_of_writer(me);
-        store.keys = Keyspace::new(seed, store.me);
+        store.keys = Keyspace::of_store(me, seed, store.me);
         store.restored_starts = store.starts();
         store.expected_keys = content.keys;
         store.inherit_format(format);
@@ -345,7 +345,7 @@ impl Store {
 
         let env = Env {
             history: &self.history,
-            seed: self.keys.seed(),
+            seed: self.keys.next_seed(),
         };
 
         self.tombstones.extend(chunk.tombstones);
@@ -421,7 +421,7 @@ impl Store {
     /// Merges another store into this one. Its keys pass through a third store, one chunk at a time, which gives their
     /// dots the indexes of this one.
     fn merge_store(&mut self, other: &Self) -> Result<(), FrameError> {
-        let seed = self.keys.seed();
+        let seed = self.keys.next_seed();
         let mut renamed = Self::restore(self.id(), seed, &other.snapshot_head())?;
         let mut history = self.history.clone();
         let sides = history

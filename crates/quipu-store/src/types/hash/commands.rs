@@ -222,20 +222,18 @@ pub(crate) fn hincrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
 }
 
 pub(crate) fn hscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let scan =
+    let mut scan =
         Scan::parse_for_collection(store.has_small_encoding(args[0]), args, Scanned::Fields)?;
     let step = if scan.names_only { 2 } else { 1 };
     let fields = store.part::<Fields>(args[0])?;
     let (next, found): (_, Vec<Pair<'_>>) = match fields.map(|fields| (fields, fields.alive())) {
         None => (0, Vec::new()),
-        // The scan may have begun while the hash was a table.
         Some((fields, None)) => (
             0,
-            scan.restarted()
-                .all(fields.pairs(&store.history), |(field, _)| field),
+            scan.all(fields.pairs(&store.history), |(field, _)| field),
         ),
         Some((_, Some((table, alive)))) => {
-            let (next, found) = scan.page(table, alive, |_, _| true);
+            let (next, found) = scan.page(table, alive, |_, _| true)?;
             let pairs = found.into_iter().map(|(field, entry)| {
                 let value = entry.visible(&store.history).to_bytes();
                 (field.into(), value.unwrap_or_default())

@@ -114,14 +114,14 @@ pub(crate) fn smembers(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
 }
 
 pub(crate) fn sscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let scan =
+    let mut scan =
         Scan::parse_for_collection(store.has_small_encoding(args[0]), args, Scanned::Members)?;
     let set = store.part::<Members>(args[0])?;
     let (next, found) = match set.map(|set| (set, set.table())) {
         None => (0, Vec::new()),
         Some((set, None)) => (0, scan.all(set.names(), |name| name)),
         Some((_, Some(table))) => {
-            let (next, found) = scan.page(table, table.cells(), |_, _| true);
+            let (next, found) = scan.page(table, table.cells(), |_, _| true)?;
             (
                 next,
                 found.into_iter().map(|(member, _)| member.into()).collect(),

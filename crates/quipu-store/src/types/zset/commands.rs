@@ -337,21 +337,19 @@ pub(crate) fn zrandmember(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
 }
 
 pub(crate) fn zscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let scan =
+    let mut scan =
         Scan::parse_for_collection(store.has_small_encoding(args[0]), args, Scanned::Members)?;
     let set = store.part::<SortedSet>(args[0])?;
     let (next, found) = match set.map(|set| (set, set.table())) {
         None => (0, Vec::new()),
         Some((set, None)) => (0, scan.all(set.range(0..usize::MAX), |(member, _)| member)),
-        // A small set can be in a table with many members without a score. It is returned in one page, even if the scan
-        // began while the set was large.
-        Some((set, Some(_))) if set.is_small() => (
-            0,
-            scan.restarted()
-                .all(set.range(0..usize::MAX), |(member, _)| member),
-        ),
+        // A small set can be in a table with many members without a score.
+        Some((set, Some(_))) if set.is_small() => {
+            (0, scan.all(set.range(0..usize::MAX), |(member, _)| member))
+        }
         Some((_, Some(table))) => {
-            let (next, found) = scan.page(table, table.cells(), |_, entry| entry.score().is_some());
+            let (next, found) =
+                scan.page(table, table.cells(), |_, entry| entry.score().is_some())?;
             let found = found
                 .into_iter()
                 .filter_map(|(member, entry)| Some((member, entry.score()?)));
