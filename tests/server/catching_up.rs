@@ -55,7 +55,10 @@ fn a_server_with_memory_for_one_copy_resumes_its_download_and_evicts_nothing() {
     .unwrap();
 
     for site in [&paris, &tokyo] {
-        assert_eq!(site.client().call("DBSIZE"), format!(":{PAGES}"));
-        assert_eq!(site.info("evicted_keys"), 0);
+        assert_eq!(site.info("evicted_keys"), 0, "{} has evicted", site.name);
+    }
+    for site in [&paris, &tokyo] {
+        let size = site.client().call("DBSIZE");
+        assert_eq!(size, format!(":{PAGES}"), "at {}", site.name);
     }
 }

@@ -182,6 +182,12 @@ fn keys_that_another_site_evicts_are_reported() {
         code == 1 && output.contains("another site has evicted"),
         "{code}: {output}"
     );
+
+    // The import has ended with that site's report.
+    for doubt in ["not confirmed", "cannot tell"] {
+        assert!(!output.contains(doubt), "{output}");
+    }
+    tokyo.process.until_logged("eviction begins: maxmemory=");
 }
 
 #[test]

@@ -51,6 +51,9 @@ pub(crate) struct Link {
     is_encrypted: bool,
     /// False if the other site has said that it does not evict keys.
     may_evict: bool,
+    /// The monotonic time at which the other site has last reported that it has finished evicting, or 0 if it has
+    /// only reported the opposite. `None` without any such report.
+    finished_evicting_at: Option<u64>,
     /// The reason for which the link ends.
     end: Option<Reason>,
     queues: SendQueues,
@@ -106,6 +109,8 @@ pub(crate) struct SiteStatus {
     /// True while a script is paused.
     pub(crate) is_busy: bool,
     pub(crate) may_evict: bool,
+    /// True if this site will evict nothing for the changes that it has, and has given its evictions to the link.
+    pub(crate) has_finished_evicting: bool,
     /// True if this site has nothing more to send on this link.
     pub(crate) is_idle: bool,
     /// The memory of the other site's published messages that wait here for their writes.
@@ -200,6 +205,10 @@ impl Link {
 
     pub(crate) const fn may_evict(&self) -> bool {
         self.may_evict
+    }
+
+    pub(crate) const fn finished_evicting_at(&self) -> Option<u64> {
+        self.finished_evicting_at
     }
 
     /// Returns the notification that there is something to write.
@@ -387,6 +396,7 @@ impl Link {
             is_overloaded,
             is_busy,
             may_evict,
+            has_finished_evicting,
             is_idle,
             held,
         } = status;
@@ -408,7 +418,13 @@ impl Link {
                 is_busy,
                 may_evict,
             };
-            bytes = frame(bytes, &ack.encode())?;
+            let mut ack = ack.encode();
+            if may_evict {
+                // The report must not overtake the evictions.
+                let has_sent_all = is_idle && self.queues.is_empty();
+                ack.push(u8::from(has_finished_evicting && has_sent_all));
+            }
+            bytes = frame(bytes, &ack)?;
         }
 
         self.window.record_sent(bytes.len(), now);
@@ -494,6 +510,20 @@ impl Link {
 
         if Signal::is_signal(&message) {
             let signal = Signal::decode(&message).ok_or_else(corrupt_message)?;
+            if matches!(
+                signal,
+                Signal::Ack {
+                    may_evict: true,
+                    ..
+                }
+            ) && let Some(has_finished) = Signal::trailer(&message)
+            {
+                let time = self.finished_evicting_at.get_or_insert(0);
+                if has_finished == 1 {
+                    *time = monotonic();
+                }
+            }
+
             let received = self.receive_signal(&signal)?;
             return Ok(received.unwrap_or(Received::PubSub(message)));
         }

@@ -6,7 +6,7 @@
 //! The *source* is the Redis or the file that is imported. During a *replay* of its commands, the server holds TTLs. A
 //! [`Scratch`] store replays them in this process instead, so that the server gets only the result.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::Read;
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -14,7 +14,6 @@ use std::thread::park_timeout;
 use std::time::Duration;
 
 use quipu_rdb::{Item, Piece, Texts, Value, seal_dump};
-use quipu_site::Evictor;
 use quipu_store::{CommandSpec, DATABASES, PRODUCER_IDS, Reply, ScriptSource};
 
 use super::error::ImportError;
@@ -75,14 +74,18 @@ const FATAL: [&str; 7] = [
 /// Time for which the end of a migration waits until the linked sites have its data, in milliseconds.
 const WAIT_TIMEOUT: &[u8] = b"10000";
 
-/// The time without a remote removal after which other sites are assumed to have finished evicting, and the maximum
-/// number of such waits.
-const QUIET: Duration = Duration::from_millis(500);
-const MAX_WAITS: usize = 10;
+/// The time between two requests for the other sites' reports about their evictions, and the maximum number of requests.
+/// A site can wait 30 seconds before it evicts.
+const REPORT_INTERVAL: Duration = Duration::from_millis(50);
+const MAX_REPORT_REQUESTS: usize = 1200;
 
 const EVICTED_HERE: &str = "the server has evicted keys, because its memory is full";
 const EVICTED_ELSEWHERE: &str = "another site has evicted or deleted keys";
 const UNSYNCED_SITES: &str = "sites that do not have all data yet, and may evict keys";
+const UNFINISHED_SITES: &str =
+    "sites that have not confirmed that the data fits, and may evict keys";
+const NO_REPORTS: &str = "cannot tell whether the other sites will evict keys, because a site runs an older release: \
+    check `evicted_keys` in their INFO";
 
 /// The numbers of keys that were evicted since the server's start, by the server itself and by other sites.
 #[derive(Clone, Copy, Default)]
@@ -96,6 +99,16 @@ fn info_field(info: &str, name: &str) -> u64 {
     info.lines()
         .find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.parse().ok())
         .unwrap_or(0)
+}
+
+/// Returns the time at which each site has last reported that it has finished evicting, from the text of `INFO`.
+fn eviction_reports(info: &str) -> BTreeMap<String, u64> {
+    let parse = |line: &str| {
+        let (_, report) = line.strip_prefix("eviction_report")?.split_once(":name=")?;
+        let (site, time) = report.rsplit_once(",finished_at=")?;
+        Some((site.to_owned(), time.parse().ok()?))
+    };
+    info.lines().filter_map(parse).collect()
 }
 
 /// A command whose reply has not arrived.
@@ -327,8 +340,8 @@ impl Import {
         Ok(())
     }
 
-    /// Counts evictions after the last write. A linked site that can evict first gets time to make room. A site
-    /// without a link is reported, because it may evict when it returns.
+    /// Counts evictions after the last write. A linked site that can evict first reports that it has made room. A
+    /// site without a link is reported, because it may evict when it returns.
     pub(super) fn count_final_evictions(&mut self) -> Result<(), ImportError> {
         let info = self.call_for_text(&[b"INFO", b"replication"])?;
         let peers = |link| {
@@ -356,16 +369,39 @@ impl Import {
         self.summary
             .leave_out(UNSYNCED_SITES, b"", linked.saturating_sub(reached));
 
-        // A site that has fallen behind during the import does not evict right after it has caught up.
-        park_timeout(Duration::from_millis(Evictor::SETTLING_TIME));
+        self.wait_for_eviction_reports()?;
+        self.count_evicted()
+    }
 
-        for _ in 0..MAX_WAITS {
-            let before = self.evicted.elsewhere;
-            park_timeout(QUIET);
-            self.count_evicted()?;
-            if self.evicted.elsewhere == before {
+    /// Waits until each linked site that can evict has reported anew that it has finished. The summary names the others.
+    fn wait_for_eviction_reports(&mut self) -> Result<(), ImportError> {
+        let info = self.call_for_text(&[b"INFO", b"replication"])?;
+        let mut awaited = eviction_reports(&info);
+        if (awaited.len() as u64) < info_field(&info, "evicting_peers") {
+            self.warn(NO_REPORTS.to_owned());
+        }
+
+        for _ in 0..MAX_REPORT_REQUESTS {
+            if awaited.is_empty() {
                 break;
             }
+            park_timeout(REPORT_INTERVAL);
+
+            let reports = eviction_reports(&self.call_for_text(&[b"INFO", b"replication"])?);
+            for (site, before) in std::mem::take(&mut awaited) {
+                match reports.get(&site) {
+                    Some(time) if *time > before => {}
+                    Some(_) => {
+                        awaited.insert(site, before);
+                    }
+                    // The link has ended.
+                    None => self.leave_out(UNFINISHED_SITES, site.as_bytes()),
+                }
+            }
+        }
+
+        for site in awaited.keys() {
+            self.leave_out(UNFINISHED_SITES, site.as_bytes());
         }
         Ok(())
     }

@@ -11,6 +11,9 @@ const TAG: u8 = 0x7f;
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Signal<'a> {
     /// Ends every write to the socket, so it also shows that a site with nothing to send is alive.
+    ///
+    /// A site that may evict keys adds a [byte](Signal::trailer): 1 if it has sent all evictions that the received
+    /// changes require, and 0 otherwise. Release 0.1.7 neither sends nor reads it.
     Ack {
         /// The number of bytes that the site has processed since the handshake.
         received: u64,
@@ -59,6 +62,12 @@ impl<'a> Signal<'a> {
     /// Decodes a signal. Returns `None` for other messages and for corrupt bytes.
     pub(crate) fn decode(message: &'a [u8]) -> Option<Self> {
         postcard::from_bytes(message.strip_prefix(&[TAG])?).ok()
+    }
+
+    /// Returns the byte that follows an encoded signal, if there is one.
+    pub(crate) fn trailer(message: &'a [u8]) -> Option<u8> {
+        let (_, rest) = postcard::take_from_bytes::<Self>(message.strip_prefix(&[TAG])?).ok()?;
+        rest.first().copied()
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {

@@ -191,10 +191,15 @@ fn next_batch(
         shard.stamp_link(name);
     }
 
+    let may_evict = shard.may_evict(&global.config);
     let status = SiteStatus {
         is_overloaded: global.broker.congestion().pressure().is_overloaded,
         is_busy,
-        may_evict: shard.may_evict(&global.config),
+        may_evict,
+        has_finished_evicting: may_evict
+            && room > 0
+            && !is_busy
+            && shard.has_finished_evicting(global),
         is_idle: is_busy || shard.host.site().peer(name).is_none_or(Peer::is_idle),
         held: shard.held_from(name),
     };

@@ -59,6 +59,12 @@ impl Process for EvictionCycle<'_> {
     }
 
     fn must_yield(&mut self) -> bool {
+        if self.began.is_none()
+            && let Some(shard) = self.shards.get_mut(self.range)
+        {
+            shard.log_eviction(self.global);
+        }
+
         let began = self.began.get_or_insert_with(clock::instant);
         began.elapsed() >= TIME_SLICE || self.global.pause.is_active()
     }

@@ -52,6 +52,8 @@ pub(super) struct Eviction {
     wake: Rc<Notify>,
     /// The time at which the latest warning about full memory was logged.
     last_warning: Option<u64>,
+    /// The time at which this range has last needed an eviction.
+    last_needed: Option<u64>,
     /// Other threads hold clones of this while they free large removed values.
     freeing: Arc<()>,
     /// This range's share of the excluded memory, as last published to the server's other ranges.
@@ -173,6 +175,43 @@ impl Shard {
             self.logger
                 .warn("memory is full: commands that need more memory are refused");
         }
+    }
+
+    /// Logs the parts of the memory before keys are evicted, unless that was needed within the last minute. The limit
+    /// applies to all that is not listed, so an unknown buffer shows as a difference from the size of the keys.
+    pub(crate) fn log_eviction(&mut self, global: &Global) {
+        let now = clock::monotonic();
+        let previous = self.eviction.last_needed.replace(now);
+        if previous.is_some_and(|previous| now < previous + WARNING_INTERVAL) {
+            return;
+        }
+
+        let site = self.host.site();
+        let own_share = self.eviction.share.as_ref().map_or(0, |share| share.bytes);
+        let parts = [
+            ("maxmemory", global.config.max_memory),
+            ("allocated", allocated(global.config.allocated)),
+            ("spare", site.spare_memory() as u64),
+            ("early_frames", site.buffered_memory()),
+            ("raft_entries", site.uncommitted_bytes() as u64),
+            ("links", self.link_memory()),
+            ("wal", self.wal_memory()),
+            ("shared_log", self.read_ahead_memory()),
+            ("in_transit", SharedBytes::memory_in_transit() as u64),
+            ("feeds", global.broker.feed_memory() as u64),
+            ("clients", global.clients.budget().total()),
+            ("other_ranges", global.excluded_total.get() - own_share),
+        ];
+        let parts = parts.map(|(name, bytes)| format!("{name}={bytes}"));
+        self.logger.notice(format!(
+            "memory is over the limit, so eviction begins: {}",
+            parts.join(" ")
+        ));
+    }
+
+    /// Returns true if this site will evict nothing for the changes that it has: they fit, or no key is left to evict.
+    pub(crate) fn has_finished_evicting(&self, global: &Global) -> bool {
+        !self.host.is_catching_up() && (self.excess_memory(global) == 0 || self.is_full())
     }
 
     /// Publishes the event of an evicted key, frees its value, and schedules the commit of its removal.

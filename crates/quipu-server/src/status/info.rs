@@ -621,6 +621,7 @@ fn replication(server: &Server, info: &mut Info) {
     let evicting_peers =
         shards.sum(|shard| shard.links.all().filter(|link| link.may_evict()).count() as u64);
     let _ = global.migration.write_info(evicting_peers, &mut info.0);
+    evicting_peer_reports(shards.first(), info);
     info.add("connected_slaves", 0_u64);
     info.add("site", site.name());
     info.add("site_role", role_name(global.config.role()));
@@ -684,6 +685,18 @@ fn replication(server: &Server, info: &mut Info) {
         info.add("shared_log_problem", error.to_string());
     }
     peers(shards.first(), info);
+}
+
+/// Writes a line for each linked site that may evict keys, and reports when it has finished. An import waits for that.
+fn evicting_peer_reports(shard: &Shard, info: &mut Info) {
+    let evicting = shard.links.iter().filter(|(_, link)| link.may_evict());
+    let reports = evicting.filter_map(|(name, link)| Some((name, link.finished_evicting_at()?)));
+    for (index, (name, time)) in reports.enumerate() {
+        info.add(
+            &format!("eviction_report{index}"),
+            format!("name={name},finished_at={time}"),
+        );
+    }
 }
 
 /// Writes a line for each other site and each witness.

@@ -76,10 +76,6 @@ pub struct Evictor {
 }
 
 impl Evictor {
-    /// The time within which a site that has caught up frees its buffers and metadata, in milliseconds. It evicts nothing
-    /// meanwhile.
-    pub const SETTLING_TIME: u64 = 1000;
-
     /// Evicts keys if the process is over its limit, and makes `range` refuse commands if that does not help. Call this
     /// before the range runs commands, and after each tick, unless a script is paused.
     pub fn enforce(&mut self, process: &mut impl Process, range: u16) -> MemoryStatus {
@@ -219,11 +215,11 @@ impl<D: Disk, C> Host<D, C> {
         self.site.replica.set_lacks_memory(lacks_memory);
     }
 
-    /// Returns true while a snapshot or a backlog of frames arrives, over a link or from the shared log, and for a
-    /// moment afterwards.
+    /// Returns true while a snapshot or a backlog of frames arrives, over a link or from the shared log, and until its
+    /// buffers and metadata are freed.
     #[inline]
     pub const fn is_catching_up(&self) -> bool {
-        self.catching_up_until.is_some()
+        self.settling.is_some()
     }
 
     /// Returns the site's memory that eviction would not free, in bytes: spare capacity for keys, and the entries and
@@ -231,14 +227,6 @@ impl<D: Disk, C> Host<D, C> {
     pub fn excluded_memory(&self) -> u64 {
         let site = &self.site;
         (site.spare_memory() + site.uncommitted_bytes()) as u64 + site.buffered_memory()
-    }
-
-    pub(super) fn update_catching_up(&mut self, now: MonotonicTime) {
-        if self.site.is_catching_up() {
-            self.catching_up_until = Some(now + Evictor::SETTLING_TIME);
-        } else {
-            self.catching_up_until.take_if(|until| *until <= now);
-        }
     }
 
     /// Returns false for a site that accepts no writes anyway.

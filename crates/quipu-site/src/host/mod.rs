@@ -21,6 +21,7 @@
 //! - `tick.rs`: the periodic work. `behind.rs`: the marker file of a WAL that lacks changes.
 //! - `space.rs`: the reserve of disk space. `intake.rs`: the messages that a site with a full disk accepts.
 //! - `absences.rs`: the record of the members that are away. `memory.rs`: eviction, and the refusal of commands.
+//! - `settling.rs`: the time after catching up in which nothing is evicted.
 //! - `invariants.rs`: the assertions that hold after each step.
 
 mod absences;
@@ -32,6 +33,7 @@ mod intake;
 mod invariants;
 mod memory;
 mod replies;
+mod settling;
 mod space;
 #[cfg(test)]
 mod tests;
@@ -74,8 +76,8 @@ pub struct Host<D, C> {
     absences: AbsenceRecord,
     due_sync: Option<DueSync>,
     space: Space,
-    /// The time until which the site counts as [catching up](Host::is_catching_up).
-    catching_up_until: Option<MonotonicTime>,
+    /// `Some` while the site counts as [catching up](Host::is_catching_up).
+    settling: Option<settling::Settling>,
     /// All keys that expired up to this time were reported to tracking clients.
     expired_until: u64,
     actions: VecDeque<Action<C>>,
@@ -131,7 +133,7 @@ impl<D: Disk, C> Host<D, C> {
             resume_reading_at: WalOffset::ZERO,
             behind_mark: BehindMark::Inherited,
             due_sync: None,
-            catching_up_until: None,
+            settling: None,
             expired_until: 0,
             actions: VecDeque::new(),
             effects: Vec::new(),
@@ -196,7 +198,7 @@ impl<D: Disk, C> Host<D, C> {
     /// Passes an event to the site. The next commit writes the frames that it appends.
     pub fn step(&mut self, input: Input<'_>, cx: HostContext) {
         self.run_step(input, cx);
-        self.update_catching_up(cx.now.monotonic);
+        self.update_catching_up();
         self.assert_invariants();
 
         if matches!(input, Input::SharedLog(EngineReply::Read(_))) {

@@ -4,6 +4,7 @@ use quipu_store::{
     AwaitedElection, CommandSpec, Database, EvictionOrder, Frame, Mode, Policy, Replies,
 };
 
+use super::settling::Settling;
 use super::{
     Action, Dependency, Disk, DiskSpace, Durability, Evictor, Host, HostContext, Intake,
     MemoryStatus, Process, SpaceLevel,
@@ -455,7 +456,7 @@ fn a_backlog_is_read_no_faster_than_the_disk_syncs() {
         max_memory: 1,
         ..IDLE
     };
-    host.catching_up_until = Some(MonotonicTime::MAX);
+    host.settling = Some(Settling::default());
     set(&mut host, 5 << 20);
     host.commit(cx);
 
@@ -524,11 +525,36 @@ impl Process for TestProcess {
 fn no_range_evicts_while_another_one_catches_up() {
     for (limit, status) in [(8, MemoryStatus::Available), (4, MemoryStatus::Full)] {
         let mut process = TestProcess::new(limit as u64, Policy::All(EvictionOrder::Random));
-        process.hosts[1].catching_up_until = Some(MonotonicTime(1000));
+        process.hosts[1].settling = Some(Settling::default());
         assert_eq!(process.enforce(), (status, 10));
 
-        process.hosts[1].update_catching_up(MonotonicTime(1000));
+        process.hosts[1].update_settling(IDLE);
         assert_eq!(process.enforce(), (MemoryStatus::Available, limit));
+    }
+}
+
+#[test]
+fn catching_up_ends_with_the_sync_of_its_frames_or_after_a_long_time() {
+    let tick_at = |host: &mut TestHost, millis| {
+        let mut cx = IDLE;
+        cx.now.monotonic = MonotonicTime(millis);
+        cx.max_memory = 1 << 30;
+        host.tick(false, cx);
+        host.is_catching_up()
+    };
+
+    for does_sync in [true, false] {
+        let mut host = host();
+        set(&mut host, 1000);
+        host.settling = Some(Settling::default());
+        assert!(tick_at(&mut host, 100) && host.wal.has_sync_request);
+        assert!(tick_at(&mut host, 20_000));
+
+        if does_sync {
+            host.wal.sync_blocking();
+        }
+        assert_eq!(tick_at(&mut host, 20_100), !does_sync);
+        assert!(!tick_at(&mut host, 30_100));
     }
 }
 
@@ -536,7 +562,7 @@ fn no_range_evicts_while_another_one_catches_up() {
 fn catching_up_neither_begins_nor_ends_the_refusals_of_noeviction() {
     let mut process = TestProcess::new(8, Policy::None);
     let statuses = [true, false, true].map(|is_catching_up| {
-        process.hosts[1].catching_up_until = is_catching_up.then_some(MonotonicTime::MAX);
+        process.hosts[1].settling = is_catching_up.then(Settling::default);
         process.enforce().0
     });
     assert_eq!(

@@ -52,6 +52,7 @@ impl<D: Disk, C> Host<D, C> {
         if is_idle {
             self.site.store.shrink_buffers();
         }
+        self.update_settling(cx);
     }
 
     /// Removes a batch of expired keys whose TTL no member can extend any more, and takes a step in the work that
