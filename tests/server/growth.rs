@@ -214,9 +214,12 @@ fn one_server_grows_to_four_machines_without_losing_a_count() {
         machine.restart_with(&options(name, 8));
     }
 
-    ledger.check(port);
+    // A range serves its keys only once it has created its streams.
     for ((_, machine), ranges) in machines.iter().zip(["0,1,6,7", "4,5", "6,7", "2,3"]) {
         until_field(machine, "ranges_caught_up", ranges);
+    }
+    ledger.check(port);
+    for (_, machine) in &machines {
         ledger.check_values(machine.port);
     }
 

@@ -192,8 +192,11 @@ fn the_commands_of_an_append_only_file_are_imported() {
     let mut client = Client::connect(redis.port);
     fill(&mut client);
     client.expect(&[
-        ("SET counter 1 PX 400", "+OK"),
-        ("INCR counter", ":2"),
+        // The key cannot expire within the transaction.
+        ("MULTI", "+OK"),
+        ("SET counter 1 PX 400", "+QUEUED"),
+        ("INCR counter", "+QUEUED"),
+        ("EXEC", "*[+OK :2]"),
         ("SET text1 new EX 5000", "+OK"),
     ]);
     client.expect(&[

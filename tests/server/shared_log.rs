@@ -95,8 +95,9 @@ fn a_read_replica_follows_the_log_and_is_not_a_member() {
     );
 
     // The read replica follows the home's decisions and the other sites' expiry times.
-    assert_eq!(paris.client().call("SET lock a NX PX 2000"), "+OK");
+    assert_eq!(paris.client().call("SET lock a NX EX 3600"), "+OK");
     client.until("GET lock", |reply| reply == "\"a\"");
+    assert_eq!(paris.client().call("PEXPIRE lock 100"), ":1");
     client.until("GET lock", |reply| reply == "$-1");
 
     // Clients can wait for entries and messages.

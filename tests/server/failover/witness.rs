@@ -71,7 +71,9 @@ fn a_witness_has_no_data_and_is_never_offered_to_clients() {
     let mut voters = start_with_witness();
     let [paris, _, witness] = &voters.sites;
     let mut client = paris.client();
-    client.expect(&[("SETNX password sesame", ":1"), ("WAIT 2 100", ":1")]);
+    client.expect(&[("SETNX password sesame", ":1"), ("WAIT 1 0", ":1")]);
+    // The witness never counts as a second site.
+    client.expect(&[("WAIT 2 100", ":1")]);
 
     for line in [
         "SENTINEL REPLICAS mymaster",

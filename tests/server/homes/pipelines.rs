@@ -2,7 +2,6 @@
 
 use std::io::{Read, Write};
 use std::net::Shutdown;
-use std::time::{Duration, Instant};
 
 use quipu_testkit::{Proxy, Site, connect};
 
@@ -10,6 +9,9 @@ use super::{NULL, retry_while_loading};
 
 /// The delay of the link in each direction.
 const DELAY_MS: u64 = 100;
+
+/// A script that records the home's time, as the ID of an entry.
+const LOG_TIME: &str = "EVAL redis.call([[XADD]],KEYS[1],[[*]],[[f]],[[v]])return(1) 1 times";
 
 /// Paris, which is the home, and tokyo. Each reaches the other through a proxy with a delay of [`DELAY_MS`].
 pub(super) struct DistantPair {
@@ -63,7 +65,6 @@ fn to_owned_pairs(commands: &[(&str, &str)]) -> Vec<(String, String)> {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "the link has a real delay")]
 fn a_pipeline_shares_round_trips_and_keeps_its_order() {
     let far = DistantPair::start("");
     let round = |n: u32| {
@@ -76,6 +77,7 @@ fn a_pipeline_shares_round_trips_and_keeps_its_order() {
             ("PING", "+PONG"),
             ("EVAL return(redis.call([[INCR]],KEYS[1])) 1 n", &number),
             ("GET n", &text),
+            (LOG_TIME, ":1"),
             ("MULTI", "+OK"),
             ("INCR m", "+QUEUED"),
             ("EXEC", &format!("*[{number}]")),
@@ -93,13 +95,17 @@ fn a_pipeline_shares_round_trips_and_keeps_its_order() {
     };
 
     let commands: Vec<_> = (1..=100).flat_map(round).collect();
-    let begin = Instant::now();
     expect_pipeline(&far.tokyo, &commands);
-    assert!(
-        begin.elapsed() < Duration::from_millis(2 * DELAY_MS) * 30,
-        "{:?}",
-        begin.elapsed()
-    );
+
+    // Each round trip leaves a gap between two times at the home. A stall counts as one too, however long it is.
+    let entries = far.paris.client().call("XRANGE times - +");
+    let time_of = |text: &str| text.split_once('-')?.0.parse::<u64>().ok();
+    let times: Vec<_> = entries.split('"').filter_map(time_of).collect();
+    let gaps = times
+        .windows(2)
+        .filter(|pair| pair[1] - pair[0] >= 2 * DELAY_MS);
+    assert_eq!(times.len(), 100);
+    assert!(gaps.count() < 30, "{times:?}");
 }
 
 #[test]

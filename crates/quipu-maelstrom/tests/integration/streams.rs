@@ -169,7 +169,8 @@ fn an_answer_is_not_held_up_by_a_flood_of_lines_without_an_answer() {
     });
     let mut written = String::new();
     while !written.contains("\"in_reply_to\":2") {
-        written += &output.recv_timeout(Duration::from_secs(4)).unwrap();
+        // The flood ends only after the answer, so the limit merely keeps a failure from hanging.
+        written += &output.recv_timeout(Duration::from_mins(1)).unwrap();
     }
     drop(keep_running);
     assert!(loop_thread.join().unwrap().is_ok());
