@@ -14,9 +14,11 @@ mod counting;
 mod deployment;
 mod determinism;
 mod end_to_end;
+mod failures;
 mod inputs;
 mod macos;
 mod passed;
+mod priority;
 pub(crate) mod readme;
 mod released_examples;
 mod run;
@@ -49,6 +51,8 @@ pub(crate) struct Step {
     tools: &'static [Tool],
     inputs: Inputs,
     action: Action,
+    /// True if nothing in the step has to happen in time. It then runs at a lower priority.
+    is_computing: bool,
 }
 
 /// The work of a step.
@@ -59,12 +63,22 @@ enum Action {
     Test(Group),
     /// Runs those tests of a group that plain `cargo test` leaves out.
     TestSlow(Group),
+    /// Runs a group of Rust tests while all cores are busy.
+    TestUnderLoad(Group),
 }
 
 impl Step {
     /// Narrows the files on which the result depends.
     const fn reading(self, inputs: Inputs) -> Self {
         Self { inputs, ..self }
+    }
+
+    /// Marks the step as one that only computes.
+    const fn computing(self) -> Self {
+        Self {
+            is_computing: true,
+            ..self
+        }
     }
 
     /// Leaves out the tests that plain `cargo test` runs.
@@ -78,10 +92,16 @@ impl Step {
     }
 
     fn check(&self, root: &Path) -> Result<()> {
-        match self.action {
+        let work = || match self.action {
             Action::Call(check) => check(root),
             Action::Test(group) => rust_tests::check(root, group),
             Action::TestSlow(group) => rust_tests::check_slow(root, group),
+            Action::TestUnderLoad(group) => priority::under_load(|| rust_tests::check(root, group)),
+        };
+        if self.is_computing {
+            priority::lowered(work)
+        } else {
+            work()
         }
     }
 }

@@ -10,7 +10,7 @@ use anyhow::{Result, bail};
 use super::inputs::Snapshot;
 use super::rust_tests::{ignored, times};
 use super::steps::BUILD;
-use super::{Action, Step, Suite};
+use super::{Action, Step, Suite, failures};
 use crate::command::{cores, in_parallel};
 use crate::cpu_time;
 use crate::tools::{self, NEXTEST, Tool};
@@ -79,7 +79,9 @@ fn run_with_build(root: &Path, steps: &[(Suite, Step)], build: Step, mode: Mode)
     let failed = reports.iter().filter(|report| report.outcome.is_err());
     let failed: Vec<_> = failed.map(|report| format!("`{}`", report.name)).collect();
     if !failed.is_empty() {
-        bail!("{summary}FAILED: {}", failed.join(", "));
+        failures::record_steps(root, &failed)?;
+        let (file, names) = (failures::FILE, failed.join(", "));
+        bail!("{file} keeps the names of what has failed.\n{summary}FAILED: {names}");
     }
 
     let remark = if omissions.is_empty() {
@@ -200,7 +202,7 @@ fn required_tools(root: &Path, steps: &[Step]) -> Result<Vec<(Tool, String)>> {
 
     if steps
         .iter()
-        .any(|step| matches!(step.action, Action::Test(_) | Action::TestSlow(_)))
+        .any(|step| !matches!(step.action, Action::Call(_)))
     {
         required.push((
             NEXTEST,
@@ -251,6 +253,7 @@ mod tests {
         tools: &[],
         inputs: Inputs::ALL_FILES,
         action: Action::Call(|_| Ok(())),
+        is_computing: false,
     };
     const LACKS_A_TOOL: Step = Step {
         name: "two",
@@ -258,6 +261,7 @@ mod tests {
         tools: &[Tool::Debian("no-such-program", "none")],
         inputs: Inputs::ALL_FILES,
         action: Action::Call(|_| panic!("must not run")),
+        is_computing: false,
     };
 
     fn run_tests(steps: &[Step], mode: Mode) -> Result<String> {
@@ -298,6 +302,21 @@ mod tests {
             message.ends_with(" s  one\nFAILED: `a`, `b`, `c`"),
             "{message}"
         );
+    }
+
+    #[test]
+    fn a_pass_does_not_erase_an_earlier_failure() {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path();
+        let check = |step| run_with_build(root, &[(Suite::Test, step)], PASSES, Mode::Lenient);
+        let fails = Step {
+            action: Action::Call(|_| bail!("because")),
+            ..PASSES
+        };
+
+        assert!(check(fails).is_err() && check(PASSES).is_ok() && check(fails).is_err());
+        let list = std::fs::read_to_string(root.join(failures::FILE)).unwrap();
+        assert_eq!(list, "failed steps: `one`\n".repeat(2));
     }
 
     #[test]

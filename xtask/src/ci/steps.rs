@@ -37,6 +37,7 @@ const fn step(
         tools,
         inputs: Inputs::ALL_FILES,
         action: Action::Call(check),
+        is_computing: false,
     }
 }
 
@@ -47,6 +48,14 @@ const fn tests(name: &'static str, description: &'static str, group: Group) -> S
         tools: &[],
         inputs: Inputs::ALL_FILES,
         action: Action::Test(group),
+        is_computing: !group.mostly_waits(),
+    }
+}
+
+const fn tests_under_load(name: &'static str, description: &'static str, group: Group) -> Step {
+    Step {
+        action: Action::TestUnderLoad(group),
+        ..tests(name, description, group)
     }
 }
 
@@ -170,11 +179,12 @@ pub(super) const TEST: &[Step] = &[
         .reading(Inputs::of(groups::LESSONS)),
     tests("manual", "Compare the manual with the code, run its commands, and test xtask", Group::Manual),
     step("doctests", "Run the examples in the documentation", &[], rust_tests::check_doctests).reading(RUST),
-    step("rates", "Compare the failure rates of the wrong counters with the reference", &[], rates).reading(HARNESS),
+    step("rates", "Compare the failure rates of the wrong counters with the reference", &[], rates).reading(HARNESS)
+        .computing(),
     step("page", "Compare the committed page of the course with its sources and the program",
         &[NODE], web::check_committed).reading(COURSE),
     step("determinism", "Run seeds twice in virtual time, and compare the files", &[], determinism::check)
-        .reading(HARNESS),
+        .reading(HARNESS).computing(),
     step("readme", "Run the README's challenge, and the Rust programs of the docs", &[], readme::check)
         .reading(HARNESS.with(&["README.md", "docs/library/rust.md", "crates/quipu-replica"])),
 ];
@@ -190,11 +200,11 @@ pub(super) const CHECK: &[Step] = &[
     step("deployment", "Follow deploy.md with the Debian package, the templates, Prometheus and a strict client",
         deployment::TOOLS, deployment::check).reading(DEPLOYMENT),
     step("promises", "Compare public items, flags, settings and npm classes with each release", &[], compatibility)
-        .reading(Inputs::of(&["quipu"]).with(&["crates", "npm"])),
+        .reading(Inputs::of(&["quipu"]).with(&["crates", "npm"])).computing(),
     step("old-examples", "Run the Rust programs of each release's manual", &[], released_examples::check)
-        .reading(LIBRARY),
+        .reading(LIBRARY).computing(),
     step("proofs", "Check the proofs with Coq, if they differ from the latest release", &[], unreleased_proofs)
-        .reading(PROOFS),
+        .reading(PROOFS).computing(),
 ];
 
 #[rustfmt::skip]
@@ -202,9 +212,10 @@ pub(super) const RELEASE: &[Step] = &[
     step("verdicts", "Judge every algorithm with every habit and launcher, for challenge 4 and the CRDT tasks",
         &[CC, GO, JDK, NODE, PYTHON, RUBY], verdicts).reading(HARNESS),
     step("samples", "Run the server's simulator without CI's ceiling on seeds", &[], samples)
-        .reading(Inputs::of(groups::STORE)),
+        .reading(Inputs::of(groups::STORE)).computing(),
     step("new-seeds", "Run the server's simulator on new, random seeds for 15 minutes", &[], new_seeds)
-        .reading(Inputs::of(groups::STORE)),
+        .reading(Inputs::of(groups::STORE)).computing(),
+    tests_under_load("loaded", "Test real servers again, while all cores are busy", Group::Server).reading(SERVER),
     step("shipped-npm", "Test the npm package as users get it, and check its sizes", NPM_TOOLS, npm::check_shipped)
         .reading(PACKAGE),
     step("outages", "Run popular job queues through a restart with data, and a time without a majority", &[], outages)
@@ -212,30 +223,31 @@ pub(super) const RELEASE: &[Step] = &[
     step("long-deployment", "Follow deploy.md with 100,000 keys, and upgrade the package of the latest release",
         deployment::TOOLS, deployment::check_long).reading(DEPLOYMENT),
     step("macos", "Compile the workspace and its tests for macOS",
-        &[PYTHON, macos::ZIG, Tool::RustTarget(MACOS)], macos::check).reading(RUST),
+        &[PYTHON, macos::ZIG, Tool::RustTarget(MACOS)], macos::check).reading(RUST).computing(),
     step("first-run", "Run the README's first command, which builds without the server",
         &[], readme::check_first_run).reading(HARNESS.with(&["README.md"])),
     step("features", "Clippy on the program and the library without their features", &[], clippy_without_features)
-        .reading(RUST),
+        .reading(RUST).computing(),
     step("firefox", "Follow a learner through the course in Firefox", FIREFOX_TOOLS, web::check_firefox)
         .reading(COURSE),
     step("all-proofs", "Check the proofs with Coq, changed or not", &[proofs::COQ], |root| print(proofs::check(root)))
-        .reading(PROOFS),
+        .reading(PROOFS).computing(),
 ];
 
 #[rustfmt::skip]
 pub(super) const LONG: &[Step] = &[
     step("release", "Build the optimized program, and compare its runs with those of `determinism`",
-        &[], determinism::check_release).reading(CODE),
+        &[], determinism::check_release).reading(CODE).computing(),
     step("projects", "`quipu check` on the starter and the solution of each exercise, in four languages",
         &[GO, NODE, PYTHON], projects).reading(CODE),
     step("full-course", "All tests of the course: every program in every task", COURSE_TOOLS, web::check_all)
         .reading(CODE),
     step("bundlers", "Install the npm package in a fresh project of each bundler", BUNDLER_TOOLS,
         npm::check_bundlers),
-    step("study", "Compare crates/quipu-study/report with the report of `quipu compare`", &[], study::check),
-    step("docs", "cargo doc on all crates, with warnings denied", &[], docs),
-    step("benchmarks", "Compile the benchmarks beside other libraries", &[], benchmarks).reading(CODE),
+    step("study", "Compare crates/quipu-study/report with the report of `quipu compare`", &[], study::check)
+        .computing(),
+    step("docs", "cargo doc on all crates, with warnings denied", &[], docs).computing(),
+    step("benchmarks", "Compile the benchmarks beside other libraries", &[], benchmarks).reading(CODE).computing(),
     step("engines", "Test quipu-engines, also on PostgreSQL, Redis, etcd and NATS", &[], engines::check_all),
     step("packages", "Install quipu from its packages outside this directory, and try it", &[], packages::check),
     step("install", "Install the last commit with `cargo install --git`, and try it", &[GIT], packages::check_git)
@@ -253,9 +265,9 @@ pub(super) const LONG: &[Step] = &[
     step("soak", "Ten minutes of BullMQ and rate limiters, with flat memory, disk and CPU time",
         &[], |root| check_interop(root, &["soak"])).reading(CODE),
     step("laws", "1,000 random executions of each data type, and the long exhaustive searches", &[], laws)
-        .reading(LIBRARY),
+        .reading(LIBRARY).computing(),
     step("seeds", "30 times as many seeds of the nodes, 1,000 of each fault class of the server", &[], seeds)
-        .reading(CODE),
+        .reading(CODE).computing(),
     step("ageing", "Restart a simulated cluster 10,000 times, and a real one 200 times", &[], ageing).reading(CODE),
     step("museum", "Check that a test finds each known bug", &[GIT, NATS], |root| print(museum::check(root, &[])))
         .reading(CODE.with_commit()),

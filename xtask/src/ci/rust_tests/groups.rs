@@ -53,7 +53,7 @@ impl Group {
     ];
 
     /// True if most of its tests wait for other processes, in real time.
-    pub(super) fn mostly_waits(self) -> bool {
+    pub(crate) const fn mostly_waits(self) -> bool {
         matches!(self, Self::Manual | Self::Server | Self::Other)
     }
 

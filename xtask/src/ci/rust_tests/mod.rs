@@ -11,6 +11,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, anyhow};
 
+use super::failures;
 use crate::command::{cargo, compiled_files, cores, run};
 use crate::shared_job::SharedJob;
 use crate::tools::{NEXTEST, path_with_tools};
@@ -146,6 +147,7 @@ fn nextest(root: &Path, threads_per_core: usize) -> Result<Command> {
         .env(WRAPPER.0, WRAPPER.1)
         .env("PATH", path_with_tools(root)?);
     times::log(root, &mut command);
+    failures::record_tests(root, &mut command);
     Ok(command)
 }
 
