@@ -44,9 +44,13 @@ impl Process for EvictionCycle<'_> {
 
     fn excess(&self) -> u64 {
         let shard = self.shards.get(self.range);
-        match shard.map_or(0, |shard| shard.excess_memory(self.global)) {
+        let measure = || shard.map_or(0, |shard| shard.excess_memory(self.global));
+        match measure() {
             0 => 0,
-            excess => excess.saturating_sub(self.shards.sum(Shard::read_ahead_memory)),
+            // A buffer that another thread frees during a measurement is in the total, but is not subtracted.
+            first => first
+                .min(measure())
+                .saturating_sub(self.shards.sum(Shard::memory_of_threads)),
         }
     }
 

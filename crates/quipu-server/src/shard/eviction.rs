@@ -98,8 +98,17 @@ impl Shard {
     }
 
     /// Returns the bytes that have arrived from the shared log, and that the site has not seen yet.
-    pub(crate) fn read_ahead_memory(&self) -> u64 {
+    fn read_ahead_memory(&self) -> u64 {
         self.nats().map_or(0, |session| session.engine.read_ahead())
+    }
+
+    /// Returns the memory that other threads hold for this range, and that [`Self::excess_memory`] still includes.
+    pub(crate) fn memory_of_threads(&self) -> u64 {
+        let share = self.eviction.share.as_ref();
+        let unshared = share.map_or(0, |share| {
+            self.excluded_memory().saturating_sub(share.bytes)
+        });
+        unshared + self.read_ahead_memory() + self.host.wal().disk().queued_snapshot_bytes()
     }
 
     /// Returns the used memory beyond `maxmemory`, in bytes. Client buffers have their own limit: if they counted here,
@@ -197,6 +206,7 @@ impl Shard {
             ("links", self.link_memory()),
             ("wal", self.wal_memory()),
             ("shared_log", self.read_ahead_memory()),
+            ("snapshot", self.host.wal().disk().queued_snapshot_bytes()),
             ("in_transit", SharedBytes::memory_in_transit() as u64),
             ("feeds", global.broker.feed_memory() as u64),
             ("clients", global.clients.budget().total()),

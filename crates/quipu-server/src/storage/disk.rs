@@ -107,8 +107,11 @@ struct DiskState {
     sent: AtomicU64,
     written: AtomicU64,
     synced: AtomicU64,
-    /// The memory of the `WalWriter` in bytes.
+    /// The memory of the `WalWriter` in bytes. It is raised before the buffer grows: the main thread would otherwise take
+    /// the growth for keys, and evict some.
     memory: AtomicU64,
+    /// The memory of the records that wait for the WAL thread, in bytes.
+    queued_memory: AtomicU64,
     status: Mutex<DiskStatus>,
     /// True from [`Disk::request_sync`] until the thread begins that sync.
     has_sync_request: AtomicBool,
@@ -150,8 +153,25 @@ impl DiskState {
         }
         self.written.store(writer.written(), Ordering::Relaxed);
         self.synced.store(writer.synced(), Ordering::Relaxed);
-        self.memory.store(writer.memory() as u64, Ordering::Relaxed);
+        self.memory.store(writer.memory() as u64, Ordering::SeqCst);
         result
+    }
+
+    /// Moves queued records into the `WalWriter`.
+    fn add_queued(&self, records: Rope) {
+        self.with_writer(|writer| {
+            self.expect_growth(writer.max_memory_after(&records));
+            writer.add(&records);
+        });
+
+        let memory = records.memory() as u64;
+        drop(records);
+        self.queued_memory.fetch_sub(memory, Ordering::SeqCst);
+    }
+
+    /// Publishes the memory that the `WalWriter` may reach within the current [call](Self::with_writer).
+    fn expect_growth(&self, memory: usize) {
+        self.memory.store(memory as u64, Ordering::SeqCst);
     }
 
     /// Counts an error, and queues a message for the operator unless it is queued already.
@@ -201,6 +221,7 @@ impl Disk {
             written: writer.written().into(),
             synced: writer.synced().into(),
             memory: AtomicU64::default(),
+            queued_memory: AtomicU64::default(),
             status: Mutex::default(),
             has_sync_request: AtomicBool::default(),
             is_sync_overdue: AtomicBool::default(),
@@ -253,6 +274,8 @@ impl Disk {
                 writer.write().is_ok()
             });
         if !is_written {
+            let memory = records.memory() as u64;
+            state.queued_memory.fetch_add(memory, Ordering::SeqCst);
             self.send(DiskJob::Append(std::mem::take(records), is_urgent));
         }
     }
@@ -333,9 +356,16 @@ impl Disk {
         self.state.synced.load(Ordering::Relaxed)
     }
 
-    /// Returns the memory of the writer's buffer in bytes: the unsynced records, and spare capacity.
+    /// Returns the memory of the WAL thread in bytes: its queue, the unsynced records, and spare capacity.
     pub(crate) fn memory(&self) -> u64 {
-        self.state.memory.load(Ordering::Relaxed)
+        // Records leave the queue last, so it is read first.
+        let queued = self.state.queued_memory.load(Ordering::SeqCst);
+        queued + self.state.memory.load(Ordering::SeqCst)
+    }
+
+    /// Returns the size of the chunks of a snapshot that wait for the compactor, in bytes.
+    pub(crate) fn queued_snapshot_bytes(&self) -> u64 {
+        lock(&self.state.status).queued_snapshot_bytes as u64
     }
 
     /// Returns the positions at which the segments of the WAL begin, ascending.
@@ -463,7 +493,7 @@ impl WalThread {
                 jobs += 1;
                 match job {
                     DiskJob::Append(records, is_urgent) => {
-                        self.state.with_writer(|writer| writer.add(&records));
+                        self.state.add_queued(records);
                         self.is_urgent |= is_urgent;
                     }
                     DiskJob::Sync(done) => {

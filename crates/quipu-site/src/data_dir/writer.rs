@@ -108,6 +108,15 @@ impl<F: Files> WalWriter<F> {
         self.tail.unsynced.memory()
     }
 
+    /// Returns an upper bound of the [memory](Self::memory) once these records are [added](Self::add).
+    pub fn max_memory_after(&self, records: &Rope) -> usize {
+        let unsynced = &self.tail.unsynced;
+        let needed = unsynced.owned_len() + records.owned_len();
+        let fits = unsynced.shared_len() + records.shared_len() == 0 && needed <= self.memory();
+        // A buffer that grows doubles its capacity.
+        self.memory() + if fits { 0 } else { 2 * needed }
+    }
+
     /// Frees the memory that is kept for the next records.
     pub fn release_memory(&mut self) {
         self.tail.unsynced.shrink_to(0);

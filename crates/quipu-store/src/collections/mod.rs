@@ -43,7 +43,7 @@ pub(crate) use container::Container;
 pub(crate) use copy_on_write::CopyOnWrite;
 pub(crate) use either::Either;
 pub(crate) use index::{Index, PendingLookup};
-pub(crate) use layout::{CellLayout, mix};
+pub(crate) use layout::mix;
 pub use lazy_free::LazyFree;
 pub(crate) use lazy_free::{Garbage, LARGE};
 pub(crate) use sequence::Sequence;
