@@ -91,6 +91,10 @@ fn no_range_moves_and_no_log_is_created_while_the_layout_fails() {
 
     nats.request("shop.layout", "damaged");
     for machine in [&ann, &bob] {
+        // The log alone can show a passing failure from the start.
+        machine.client(0).until("INFO cluster", |info| {
+            info.contains("assignment_problem:cannot read the layout")
+        });
         machine.process.until_logged("no range moves to or from");
     }
     until_reply(bob.port, "CONFIG SET hold 0", |reply| reply == "+OK");
