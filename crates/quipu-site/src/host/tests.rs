@@ -232,7 +232,7 @@ fn decisions_wait_for_a_sync_exactly_while_an_election_is_awaited() {
         ("SET lock a NX", true),
         ("SET strong:key a", true),
         ("LPOP jobs", true),
-        ("QUIPU.HOME * tokyo", true),
+        ("QUIPU.HOME ids: paris", true),
         ("INCR views", false),
         ("SET local:lock a NX", false),
     ];
@@ -248,7 +248,6 @@ fn decisions_wait_for_a_sync_exactly_while_an_election_is_awaited() {
     {
         let mut host = host();
         let store = &mut host.site.store;
-        store.write_reserved(b"tokyo", b"address");
         store.set_mode(b"strong:", Some(Mode::Strong));
         store.set_mode(b"local:", Some(Mode::Local));
         store.set_awaited_election(b"", reason);
