@@ -72,10 +72,6 @@ const OPERATIONS: [(&str, Operation); 12] = [
         Operation::OnScores(&["DEL", "scores"]),
     ),
     (
-        "UNLINK of the same scores",
-        Operation::OnScores(&["UNLINK", "scores"]),
-    ),
-    (
         "expiry of the same scores",
         Operation::OnScores(&["PEXPIRE", "scores", "100"]),
     ),

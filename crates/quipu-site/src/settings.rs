@@ -42,9 +42,6 @@ pub struct Settings {
     /// Approximate size of the chunks in which a snapshot is saved to the shared log, in bytes. A peer that lacks more
     /// than this catches up from one source.
     pub chunk: usize,
-    /// The number of entries from which `UNLINK` leaves out the sums of a hash or sorted set. Listing fewer takes less
-    /// than a millisecond.
-    pub large_map: usize,
     /// Newest format that the site reads and writes: [`FORMAT`], except when simulating an older release.
     pub format: u8,
 }
@@ -66,7 +63,6 @@ impl Settings {
             wal_limit: None,
             min_wal_limit: 256 << 20,
             chunk: 256 << 10,
-            large_map: 5000,
             format: FORMAT,
         }
     }

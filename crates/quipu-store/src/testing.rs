@@ -6,6 +6,8 @@ mod cluster;
 
 use quipu_crdt::{NodeName, ReplicaId};
 
+use crate::causal::Author;
+use crate::types::Change;
 use crate::{Database, FORMAT, Frame, Receipt, Replies, Reply, Store, execute};
 
 pub(crate) use cluster::Cluster;
@@ -90,6 +92,24 @@ pub(crate) fn in_format(format: u8, frames: Vec<Frame>) -> Vec<Frame> {
     let relabel =
         |frame: Frame| Frame::from_bytes([&[format], &frame.bytes[1..]].concat()).unwrap();
     frames.into_iter().map(relabel).collect()
+}
+
+/// Removes a key as the `UNLINK` of release 0.1.7 does, without a list of the sums in its fields and scores.
+pub(crate) fn unlink_without_list(store: &mut Store, key: &str) {
+    let key = key.as_bytes();
+    if !store.has(key) {
+        return;
+    }
+
+    store.seal();
+    let change = Change::UnlinkMaps {
+        key: serde_bytes::Bytes::new(key),
+        found: Vec::new(),
+    };
+    let dot = store.append(&change);
+    let seen = &store.history.all_known().to_vec();
+    store.apply_change(&change, &Author { dot, seen }, FORMAT, false);
+    store.delete(key);
 }
 
 /// Returns an empty store that takes itself for the only site, and so writes patches in place of edits.

@@ -158,7 +158,6 @@ impl Cluster {
             snapshot_after: self.timing.snapshot_after,
             min_wal_limit: self.profile.min_wal_limit,
             chunk: self.profile.chunk,
-            large_map: 1,
             format: machine.format,
             elects: self.begins_elected,
             role: machine.role,

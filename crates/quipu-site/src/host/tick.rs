@@ -55,8 +55,8 @@ impl<D: Disk, C> Host<D, C> {
         self.update_settling(cx);
     }
 
-    /// Removes a batch of expired keys whose TTL no member can extend any more, and takes a step in the work that
-    /// large `UNLINK`s leave. Returns true if there may be more.
+    /// Removes a batch of expired keys whose TTL no member can extend any more, and takes a step in the search for
+    /// a stuck `UNLINK` of release 0.1.7. Returns true if there may be more.
     pub fn expire(&mut self, cx: HostContext) -> bool {
         if cx.is_script_paused {
             return false;

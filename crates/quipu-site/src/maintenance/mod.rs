@@ -3,8 +3,7 @@
 //! `membership.rs` dials the members and chooses the format, `expiry.rs` removes expired keys, `values.rs` requests the
 //! values of patches that could not be applied, `edits.rs` folds the edits of strings, and `retention.rs` trims the WAL.
 //! `lost_stock.rs` counts the units of stocks that nobody can sell, and `reclaim.rs` takes them over.
-//! `standings.rs` expels the sites that were forgotten long ago. `unlinks.rs` has the work around an `UNLINK`.
-//! `restore.rs` decides when a restored site has caught up.
+//! `standings.rs` expels the sites that were forgotten long ago. `restore.rs` decides when a restored site has caught up.
 //!
 //! A parameter `others` lists the other members. A site's clock is *unverified* after a start or a long pause, while
 //! the site waits for the time of a peer.
@@ -17,7 +16,6 @@ mod reclaim;
 pub(crate) mod restore;
 mod retention;
 mod standings;
-pub(crate) mod unlinks;
 mod values;
 
 use quipu_crdt::NodeName;
@@ -54,7 +52,6 @@ pub(crate) fn collect_garbage(
     cx.store
         .recent
         .allow_flush(!cx.replica.uses_shared_log() && others.iter().all(is_in_sync));
-    unlinks::allow(others, peers, cx);
 
     if others.iter().all(|name| peers.get(*name).is_some()) {
         // A site may have flushed before it was removed from the cluster, and may rejoin.
@@ -84,7 +81,7 @@ pub(crate) fn collect_garbage(
         cx.store
             .forget_ids(others, &peers.known_by_all(others, cx.store));
     }
-    if cx.store.has_tombstones() {
+    if cx.store.tombstone_bytes() > 0 {
         let known_by_all = peers.known_by_all(others, cx.store);
         cx.store
             .free_tombstones(others, &known_by_all, |author| peers.version_of(author));

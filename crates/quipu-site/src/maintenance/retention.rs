@@ -80,8 +80,8 @@ impl WalRetention {
             needed = peers.needed_by_linked();
         }
         if retained_from(needed) > disk_limit {
-            // A site that lags keeps confirmed frames only for a `FLUSHALL` or an `UNLINK` that may be on its way. They
-            // must not take the space that it needs to catch up, and a snapshot can deliver that removal too.
+            // A site that lags keeps confirmed frames only for a `FLUSHALL` or an `UNLINK` of 0.1.7 that may be on its way.
+            // They must not take the space that it needs to catch up, and a snapshot can deliver that removal too.
             needed = peers.confirmed_by_linked();
         }
 
@@ -183,11 +183,7 @@ fn confirmed_by_majority(me: NodeName, others: &[NodeName], peers: &Peers) -> Wa
 
 /// Returns true if this site and the members that pass a test are more than half of all, or half with the name that
 /// sorts first.
-pub(super) fn is_majority(
-    me: NodeName,
-    others: &[NodeName],
-    test: impl Fn(NodeName) -> bool,
-) -> bool {
+fn is_majority(me: NodeName, others: &[NodeName], test: impl Fn(NodeName) -> bool) -> bool {
     let members = others.iter().copied().chain([me]);
     let (present, absent): (Vec<_>, Vec<_>) = members.partition(|name| *name == me || test(*name));
     present.len() > absent.len()

@@ -63,8 +63,8 @@ impl CausalBuffer {
             .retain(|author| self.early.contains_key(author));
     }
 
-    /// Returns the *stuck* frame, if there is one: a `FLUSHALL` or an `UNLINK` that needs concurrent frames which the
-    /// store no longer keeps in memory. Of several, it returns the same one until that is applied.
+    /// Returns the *stuck* frame, if there is one: a `FLUSHALL` or an `UNLINK` of 0.1.7 that needs concurrent frames
+    /// which the store no longer keeps in memory. Of several, it returns the same one until that is applied.
     pub(crate) fn stuck(&self) -> Option<&Frame> {
         self.early.get(&self.stuck?)?.values().next()
     }
@@ -105,9 +105,6 @@ impl CausalBuffer {
         }
         learned.retain(|frame| frame.incarnation == store.id());
         store.pending_frames.put_back(learned);
-
-        // No heartbeat frees them meanwhile, and a long WAL can have many.
-        while store.list_unlinked_sums(u64::MAX) {}
         Ok(())
     }
 

@@ -9,6 +9,10 @@
 //!
 //! Earlier releases ignore the record. Their files need no reader of their own: see `data_dir/manifest.rs` and
 //! `data_dir/snapshot_end.rs` for what they lack.
+//!
+//! `legacy/unlink_search.rs` completes the removals for which release 0.1.7 has listed no sums.
+
+pub(super) mod unlink_search;
 
 use quipu_crdt::NodeName;
 use quipu_store::Store;

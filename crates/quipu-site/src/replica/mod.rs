@@ -6,11 +6,10 @@
 //! - `time.rs`: the site's clock, and its effects on the store. `configured_modes.rs`: the modes of its settings.
 //! - `crash_loop.rs`: a site that starts too often. `admission.rs`: one that was forgotten too long ago.
 //! - `foreign_peers.rs`: listed peers that belong to another cluster.
-//! - `unlink_search.rs`: the frames that a stuck `UNLINK` needs.
-//! - `legacy.rs`: the upgrade from the formats before 9.
+//! - `legacy.rs`: the upgrade from the formats before 9. `legacy/unlink_search.rs`: the frames that a stuck `UNLINK` needs.
 //!
-//! A *flush* is a frame with a `FLUSHALL`. A flush or an `UNLINK` is *stuck* in the causal buffer if it needs earlier
-//! frames that the store no longer keeps in memory.
+//! A *flush* is a frame with a `FLUSHALL`. A flush or an `UNLINK` of release 0.1.7 is *stuck* in the causal buffer if it
+//! needs earlier frames that the store no longer keeps in memory.
 
 pub(crate) mod admission;
 mod causal_buffer;
@@ -23,7 +22,6 @@ pub(crate) mod legacy;
 pub(crate) mod members;
 mod on_disk;
 mod time;
-mod unlink_search;
 
 use std::borrow::Cow;
 use std::ops::RangeBounds;
@@ -43,8 +41,8 @@ use confirmed::Confirmed;
 use crash_loop::CrashLoop;
 use foreign_peers::ForeignPeers;
 use holdback::Holdback;
+use legacy::unlink_search::UnlinkSearch;
 pub(crate) use on_disk::OnDisk;
-use unlink_search::UnlinkSearch;
 
 /// Minimum time between two requests for a snapshot because of a stuck frame, in milliseconds.
 const STUCK_INTERVAL: u64 = 2000;

@@ -33,7 +33,7 @@ use crate::election::{self, Election};
 use crate::home::Homes;
 use crate::home::readiness::Sources;
 use crate::maintenance::{
-    self, Membership, Standings, ValueRequests, WalRetention, expiry, restore, unlinks,
+    self, Membership, Standings, ValueRequests, WalRetention, expiry, restore,
 };
 use crate::protocol::{Effect, EngineReply, Input, Now, Reading, WalOffset, WallTime};
 use crate::replica::{CausalBuffer, Cx, Replica, legacy, members};
@@ -219,7 +219,7 @@ impl Site {
             Input::Tick => self.tick(io),
             Input::Poll => self.poll(io),
             Input::Idle => {
-                unlinks::step(&self.peers, cx);
+                cx.search_for_unlink(|site| self.peers.needed_by(site));
                 self.serve_requests(io);
             }
             Input::SnapshotWritable(size) => self.snapshots.save_chunk(size, &mut self.peers, cx),
@@ -272,7 +272,7 @@ impl Site {
 
     /// Returns true if the host should step [`Input::Idle`] before the next tick.
     pub(crate) fn has_background_work(&self) -> bool {
-        unlinks::has_work(&self.store, &self.replica)
+        self.replica.has_unlink_search(&self.store)
     }
 
     /// Removes a batch of expired keys whose TTL no member can extend any more. Returns true if there may be more. Each
@@ -586,7 +586,7 @@ impl Site {
         cx.advance_on_disk();
         self.peers.update_durable(cx.store, cx.replica);
         cx.apply_stuck_flushes_at_start();
-        unlinks::step(&self.peers, cx);
+        cx.search_for_unlink(|site| self.peers.needed_by(site));
         self.snapshots.save_if_due(&mut self.peers, cx);
 
         let others = members::others(cx.store);
@@ -717,9 +717,8 @@ impl Site {
             .trim(covered, log, snapshots.size(), others, peers, cx);
         maintenance::collect_garbage(others, peers, shared_log.as_ref(), cx);
         if snapshots.is_installing() {
-            // The new store has changes without their frames, so it could not apply a removal that has not seen them.
+            // The new store has changes without their frames, so it could not apply a flush that has not seen them.
             cx.store.recent.allow_flush(false);
-            cx.store.allow_unlink(None);
         }
         let follows_log = shared_log.is_none() || is_shared_log_open;
         self.standings.tick(others, follows_log, peers, cx);

@@ -279,7 +279,6 @@ impl Snapshots {
         }
 
         cx.store.recent.allow_flush(false);
-        cx.store.allow_unlink(None);
         if cx.replica.may_write() {
             cx.store.remove_sums_continued_in(&staged.store);
         }

@@ -414,7 +414,7 @@ const SCRIPTS: &[(Spec, Handler)] = &[
 #[rustfmt::skip]
 const KEYS: &[(Spec, Handler)] = &[
     (Spec::new("del", -2, WRITE).keys(1, -1, 1, UNLINKS).doc("key...", "Deletes keys"), OnKeys(keys::del)),
-    (Spec::new("unlink", -2, WRITE | FAST).keys(1, -1, 1, UNLINKS).doc("key...", "Deletes keys without blocking"), OnKeys(keys::unlink)),
+    (Spec::new("unlink", -2, WRITE | FAST).keys(1, -1, 1, UNLINKS).doc("key...", "Same as DEL"), OnKeys(keys::del)),
     (Spec::new("dump", 2, READ).key(1, READS).doc("key", "Serializes a value"), OnKeys(dump::dump)),
     (Spec::new("restore", -4, GROW | NO_TOUCH).key(1, REPLACES).also_in(&["dangerous"])
         .doc("key ttl-ms payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]", "Loads a DUMP"), OnKeys(dump::restore)),

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use cluster::{Cluster, START, run};
 
-use crate::testing::{bulk, frames_of, ok, restored, say};
+use crate::testing::{bulk, frames_of, ok, restored, say, unlink_without_list};
 use crate::types::string::writes::write_part;
 use crate::{
     Caller, CommandSpec, Database, EventFilter, EvictionOrder, Gauges, Output, Policy, Replies,
@@ -42,6 +42,32 @@ fn cluster_with(lines: &str) -> Cluster {
     cluster.plain(1, lines);
     cluster.heal();
     cluster
+}
+
+/// The draft of 0.1.7 lost such an increment, so the next decisions saw too low a count.
+#[test]
+fn an_open_increment_survives_an_unlink_without_a_list() {
+    for (increment, read) in [
+        ("HINCRBY k f ?", "HGET k f"),
+        ("ZINCRBY k ? m", "ZSCORE k m"),
+    ] {
+        for remover in [0, 1] {
+            let mut cluster = Cluster::new();
+            cluster.task(&increment.replace('?', "1000"));
+            cluster.commit_all();
+
+            cluster.task(&increment.replace('?', "1"));
+            unlink_without_list(&mut cluster.sites[remover], "k");
+            cluster.heal();
+            assert_eq!(cluster.task(read), bulk("1"));
+
+            cluster.task(&increment.replace('?', "10"));
+            cluster.commit_all();
+            for site in 0..3 {
+                assert_eq!(cluster.plain(site, read), bulk("11"));
+            }
+        }
+    }
 }
 
 #[test]

@@ -23,23 +23,10 @@ use crate::types::{Kind, Typed};
 const RENAME_EVENTS: [&str; 2] = ["rename_from", "rename_to"];
 
 pub(crate) fn del(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    remove_keys(store, args, Store::delete, out)
-}
-
-pub(crate) fn unlink(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    remove_keys(store, args, Store::unlink, out)
-}
-
-fn remove_keys(
-    store: &mut Store,
-    keys: Args<'_>,
-    remove: fn(&mut Store, &[u8]),
-    out: &mut dyn Output,
-) -> Result {
     let mut removed = 0_i64;
-    for key in keys {
+    for key in args {
         if store.has(key) {
-            remove(store, key);
+            store.delete(key);
             races::record_deleted(store, key);
             removed += 1;
         }

@@ -3,60 +3,51 @@
 use std::borrow::Cow;
 
 use quipu_crdt::ReplicaId;
-use serde_bytes::Bytes;
 
 use super::Content;
 use super::object::{Env, Object};
-use crate::causal::{Author, Dot, Incarnation};
+use crate::causal::Author;
 use crate::collections::{Container, LARGE, LazyFree};
 use crate::types::concurrent::ConcurrentWrites;
 use crate::types::packed_sums::PackedSums;
-use crate::types::removed_sum::{OwnedPlace, Place, RemovedSum};
+use crate::types::removed_sum::{Place, RemovedSum};
 use crate::types::{AnyPart, Change, Fields, Kind, Members, Scalar, SortedSet};
 
-/// Returns the concurrent writes to a key with a number of cells, or `None` if they are not worth finding.
+/// Returns the concurrent writes to a key with a number of cells, or `None` if they are unknown or not worth finding.
 pub(crate) type FindWrites<'a> = &'a dyn Fn(usize) -> Option<ConcurrentWrites>;
-
-/// The content that a removal has taken from a key as a whole.
-pub(super) struct Taken<'a> {
-    pub(super) lazy_free: &'a mut LazyFree,
-    /// The maps of a [`Change::UnlinkMaps`]. Those that an expiry had set aside are separate.
-    pub(super) unlinked: &'a mut Vec<Object>,
-}
 
 impl Object {
     /// Prepares a change that [clears the maps](Change::clears_maps). In large collections, it leaves only the entries
     /// with concurrent writes for that change to work on. Returns true if these may have moved to other cells.
-    ///
-    /// For a [`Change::UnlinkMaps`], this does all the work.
     pub(super) fn take_seen(
         &mut self,
         change: &Change<'_>,
         author: &Author<'_>,
         find_writes: FindWrites<'_>,
         env: Env<'_>,
-        taken: &mut Taken<'_>,
+        lazy_free: &mut LazyFree,
     ) -> bool {
-        if !change.is_unlink() && !self.all_parts().any(|part| part.is_large()) {
+        if !self.all_parts().any(|part| part.is_large()) {
             return false;
         }
 
         let writes = if author.has_seen_all(env.history) {
-            ConcurrentWrites::none()
+            Some(ConcurrentWrites::default())
         } else {
             let cells = self.all_parts().map(|part| part.end());
-            find_writes(cells.fold(LARGE, usize::max)).unwrap_or_default()
+            find_writes(cells.fold(LARGE, usize::max))
         };
+        let writes = writes.as_ref();
 
-        if change.removes_key() {
-            self.take_seen_parts(author, &writes, env.seed, taken.lazy_free);
+        if let Some(writes) = writes.filter(|_| change.removes_key()) {
+            self.take_seen_parts(author, writes, env.seed, lazy_free);
         }
         if let Some(expired) = &mut self.expired {
             expired
                 .content
-                .take_seen_maps(change, author, &writes, env, taken);
+                .take_seen_maps(author, writes, env.seed, lazy_free);
         }
-        self.take_seen_maps(change, author, &writes, env, taken);
+        self.take_seen_maps(author, writes, env.seed, lazy_free);
         true
     }
 
@@ -72,51 +63,27 @@ impl Object {
             .remove_large(|kind| writes.leave_alone(kind), lazy_free);
 
         let set = self.parts.find_mut::<Members>();
-        if let Some(set) = set.filter(|set| set.is_large() && writes.is_complete) {
+        if let Some(set) = set.filter(|set| set.is_large()) {
             lazy_free.add(set.take_seen(author, &writes.members, seed));
         }
     }
 
+    /// Takes the fields and scores that the author had seen entirely, if there are many.
     fn take_seen_maps(
         &mut self,
-        change: &Change<'_>,
         author: &Author<'_>,
-        writes: &ConcurrentWrites,
-        env: Env<'_>,
-        taken: &mut Taken<'_>,
+        writes: Option<&ConcurrentWrites>,
+        seed: u64,
+        lazy_free: &mut LazyFree,
     ) {
-        // Other changes list the sums that they remove, and then work on the survivors themselves.
-        let is_unlink = change.is_unlink();
-        let trim = |place: Place<'_>, scalar: &mut Scalar| {
-            if is_unlink {
-                scalar.remove_seen_increments(author, env.history, |of| writes.prefix(place, of));
-                scalar.clear(author, &[]);
-            }
-        };
-        let mut take = |maps: Self| {
-            if is_unlink {
-                taken.unlinked.push(maps);
-            } else {
-                taken.lazy_free.add(maps);
-            }
-        };
-
         let fields = self.parts.find_mut::<Fields>();
-        if let Some(fields) = fields.filter(|it| is_unlink || it.is_large()) {
-            let written = writes.is_complete.then_some(&writes.fields);
-            let trim = |name: &[u8], it: &mut Scalar| trim(Place::Field(Bytes::new(name)), it);
-            take(Self::of_part(
-                fields.take_seen(author, written, env.seed, trim),
-            ));
+        if let Some(fields) = fields.filter(|it| it.is_large()) {
+            lazy_free.add(fields.take_seen(author, writes.map(|it| &it.fields), seed));
         }
 
         let set = self.parts.find_mut::<SortedSet>();
-        if let Some(set) = set.filter(|it| is_unlink || it.is_large()) {
-            let written = writes.is_complete.then_some(&writes.scores);
-            let trim = |name: &[u8], it: &mut Scalar| trim(Place::Score(Bytes::new(name)), it);
-            take(Self::of_part(
-                set.take_seen(author, written, env.seed, trim),
-            ));
+        if let Some(set) = set.filter(|it| it.is_large()) {
+            lazy_free.add(set.take_seen(author, writes.map(|it| &it.scores), seed));
         }
     }
 
@@ -166,30 +133,6 @@ impl<'a> Content<'a> {
             Place::String => half.has_sums().then(|| half.scalar()),
             Place::Field(field) => half.part::<Fields>()?.scalar(field),
             Place::Score(member) => half.part::<SortedSet>()?.scalar(member),
-        })
-    }
-
-    /// Returns a field or a score with a [continued sum](Scalar::continued_sums) that passes a test.
-    pub(crate) fn find_continued_sum(
-        self,
-        author: &Author<'_>,
-        test: &dyn Fn(Place<'_>, Incarnation) -> bool,
-    ) -> Option<OwnedPlace> {
-        let is_unseen = |dot: Dot| !author.has_seen(dot);
-        let check = |place: Place<'_>, scalar: &Scalar| {
-            let is_found = scalar.continued_sums(author).any(|of| test(place, of));
-            is_found.then(|| OwnedPlace::of(place))
-        };
-
-        self.with_expired().find_map(|half| {
-            let in_hash = half.part::<Fields>().and_then(|hash| {
-                let mut fields = hash.scalars_with(&is_unseen);
-                fields.find_map(|(name, scalar)| check(Place::Field(Bytes::new(&name)), &scalar))
-            });
-            in_hash.or_else(|| {
-                let mut scores = half.part::<SortedSet>()?.scalars_with(&is_unseen);
-                scores.find_map(|(name, scalar)| check(Place::Score(Bytes::new(&name)), &scalar))
-            })
         })
     }
 }
@@ -305,6 +248,43 @@ mod tests {
             for site in [&mut paris, &mut tokyo, &mut merged] {
                 assert_eq!(say(site, count), Reply::Integer(1));
                 assert_eq!(say(site, &read.replace('?', "7")), bulk("3"));
+            }
+        }
+    }
+
+    #[test]
+    #[ignore = "slow: large data"]
+    fn a_removal_of_a_large_collection_keeps_the_concurrent_writes_with_or_without_their_frames() {
+        let types = [
+            ("SADD k ?", "SCARD k"),
+            ("HSET k ? v", "HLEN k"),
+            ("HSET k ? v 7 v", "HLEN k"),
+            ("HSETEX k EX 1000 FIELDS 1 ? v", "HLEN k"),
+            ("HINCRBY k ? 1", "HLEN k"),
+            ("ZADD k 1 ?", "ZCARD k"),
+            ("ZINCRBY k 1 ?", "ZCARD k"),
+            ("RPUSH k ?", "LLEN k"),
+            ("XADD k * f ?", "XLEN k"),
+        ];
+        for (write, count) in types {
+            for (racing, recent_bytes) in [(0, usize::MAX), (2, usize::MAX), (2, 0)] {
+                let [mut paris, mut tokyo] = pair();
+                fill(&mut tokyo, write, 2 * LARGE);
+                pass(&mut tokyo, &mut paris);
+                tokyo.recent.set_max_bytes(recent_bytes);
+
+                say(&mut paris, "UNLINK k");
+                say(&mut tokyo, "INCR other");
+                for name in ["7", "new"].into_iter().take(racing) {
+                    say(&mut tokyo, &write.replace('?', name));
+                }
+                let removal = frames_of(&mut paris);
+                pass(&mut tokyo, &mut paris);
+                apply(&mut tokyo, &removal);
+
+                let expected = Reply::Integer(racing.try_into().unwrap());
+                assert_eq!(say(&mut tokyo, count), expected, "{write}");
+                assert_eq!(tokyo.dump(), paris.dump(), "{write}");
             }
         }
     }

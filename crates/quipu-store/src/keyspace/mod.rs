@@ -49,7 +49,7 @@ use entry::{KeyEntry, SideTables};
 use fields::FieldIndex;
 use hlls::UnfoldedHlls;
 use ids::KeysWithIds;
-use large_maps::{FindWrites, Taken};
+use large_maps::FindWrites;
 use moves::Moves;
 pub(crate) use object::{Env, Object, ObjectSnapshot, PartsSnapshot};
 pub(crate) use packed::{PackedKey, PackedKeyReader};
@@ -393,29 +393,27 @@ impl Keyspace {
 
     /// Applies a change to its key. Tries the fast paths of compact keys first.
     ///
-    /// Only the removal of a large key calls `find_writes`. Returns the maps that a [`Change::UnlinkMaps`] has removed.
+    /// Only the removal of a large key calls `find_writes`.
     pub(crate) fn apply(
         &mut self,
         change: &Change<'_>,
         author: &Author<'_>,
         history: &History,
         find_writes: FindWrites<'_>,
-    ) -> Vec<Object> {
-        let mut unlinked = Vec::new();
+    ) {
         let key = change.key();
         let cell = match self.find(key) {
             Some(cell) => cell,
-            None if self.create_compact(change, author, history).is_some() => return unlinked,
+            None if self.create_compact(change, author, history).is_some() => return,
             None => self.insert(key, |name| KeyEntry::empty(name, change.part())),
         };
         if self
             .apply_to_compact(cell, change, author, history)
             .is_none()
         {
-            unlinked = self.apply_to_object(cell, change, author, history, find_writes);
+            self.apply_to_object(cell, change, author, history, find_writes);
         }
         self.shrink_window(cell, change);
-        unlinked
     }
 
     /// Applies any change to any content.
@@ -426,7 +424,7 @@ impl Keyspace {
         author: &Author<'_>,
         history: &History,
         find_writes: FindWrites<'_>,
-    ) -> Vec<Object> {
+    ) {
         let env = Env {
             history,
             seed: self.next_seed(),
@@ -437,15 +435,10 @@ impl Keyspace {
         let mut emptied = None;
         let mut is_moved = false;
         let mut is_expiring = false;
-        let mut unlinked = Vec::new();
         let mut lazy_free = std::mem::take(&mut self.lazy_free);
         self.change_object(cell, &mut |object| {
             if change.clears_maps() {
-                let taken = &mut Taken {
-                    lazy_free: &mut lazy_free,
-                    unlinked: &mut unlinked,
-                };
-                is_moved = object.take_seen(change, author, find_writes, env, taken);
+                is_moved = object.take_seen(change, author, find_writes, env, &mut lazy_free);
             }
 
             let has_cells = object.all_parts().any(|part| part.end() > 1);
@@ -497,7 +490,6 @@ impl Keyspace {
         {
             self.disputed.insert(cell);
         }
-        unlinked
     }
 
     /// Records a write to a key with an expiry, if this site has just made it. Replayed changes do not count.

@@ -5,7 +5,7 @@
 //! Within that limit, they suffice if the conditions of [`RecentFrames::allow_flush`] hold. Otherwise the host must
 //! pass the missing frames to `Store::receive_flush`, or load a snapshot.
 //!
-//! The removal of a large key [reads](super::unlink) the recent frames too.
+//! The removal of a large key [reads](RecentFrames::concurrent_writes) the recent frames too.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -14,9 +14,13 @@ use quipu_crdt::ReplicaId;
 use crate::causal::{Author, History};
 use crate::frame::{Frame, Header, Parsed};
 use crate::types::Change;
+use crate::types::concurrent::ConcurrentWrites;
 
 /// Maximum number of bytes of frames that a store remembers.
 const MAX_KEPT_BYTES: usize = 1 << 20;
+
+/// The bytes of frames that a search reads in about the time that a pass over a collection takes for each cell.
+const SEARCHED_BYTES_PER_CELL: usize = 8;
 
 /// The latest frames that no flush has removed, in the order in which they were applied.
 #[derive(Clone, Debug)]
@@ -131,6 +135,38 @@ impl RecentFrames {
             }
         }
         self.frames.range(first..).filter(is_unseen)
+    }
+
+    /// Returns the writes to a key that the author of its removal had not seen.
+    ///
+    /// Returns `None` if a frame is missing, or if a pass over the key's `cells` is faster than the search.
+    pub(super) fn concurrent_writes(
+        &self,
+        key: &[u8],
+        author: &Author<'_>,
+        cells: usize,
+        history: &History,
+    ) -> Option<ConcurrentWrites> {
+        let unseen = author.unseen_changes(history);
+        if unseen > cells as u64 {
+            return None;
+        }
+
+        let frames = || self.unseen_by(author, history);
+        let kept: u64 = frames().map(|frame| frame.last + 1 - frame.first).sum();
+        let size: usize = frames().map(|frame| frame.bytes.len()).sum();
+        if kept != unseen || size > SEARCHED_BYTES_PER_CELL * cells {
+            return None;
+        }
+
+        let mut writes = ConcurrentWrites::default();
+        for frame in frames() {
+            let changes = Parsed::parse(&frame.bytes).ok()?.changes;
+            for change in changes.iter().filter(|change| change.key() == key) {
+                writes.record(change);
+            }
+        }
+        Some(writes)
     }
 
     /// Removes and returns all frames, for a caller that adds them again.

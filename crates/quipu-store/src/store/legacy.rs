@@ -1,4 +1,4 @@
-//! Reading the formats 4 to 9, which this program does not write.
+//! Reading the formats 4 to 9, and the changes of format 10 that this program no longer writes.
 //!
 //! Their snapshots and frames stay in data directories, backups and shared logs, and sites still send each other such
 //! frames from their WALs. So an old frame can arrive at any time, even after frames of the newest format.
@@ -15,11 +15,14 @@
 //! A later format only appends to [`Change`](crate::types::Change) and to a chunk, so those need no reader of their
 //! own. Old values that follow other rules than new ones are kept with their types:
 //!
+//! - `legacy/unlink.rs`, `types/string/continued.rs`: the removals without a list of sums, which only 0.1.7 has written.
 //! - `types/hll/legacy.rs`: the shares of HLLs, up to format 8.
 //! - `types/string/expiry/untimed.rs`: the expiries of fields in format 6.
 //! - `types/stock/`: shares without a generation, up to format 5.
 //! - `store/fences.rs`: the fencing tokens of format 5.
 //! - `types/expiries.rs`: the values and expiries of format 4, which have no times.
+
+pub(super) mod unlink;
 
 use postcard::take_from_bytes;
 

@@ -8,7 +8,6 @@
 //!
 //! - `mod.rs`: the clock, settings and reads. `writes.rs`: the writes that all data types share.
 //! - `fields.rs`: the writes to hash fields with expiries. `purge.rs`: the removal of expired values.
-//! - `unlink.rs`: the removal of many counters in constant time.
 //! - `replication.rs`: changes and frames. `snapshot.rs`: the whole content. `chunk.rs`: its encoding. `homes.rs`: homes.
 //! - `raft_group.rs`: the Raft group of an elected home. `repair.rs`: the keys that a damaged snapshot has lost.
 //! - `elections.rs`: the prefixes that wait for an elected home. `locks.rs`: extending locks before a clock jumps.
@@ -74,7 +73,6 @@ mod sums;
 mod tombstones;
 mod tracking;
 pub(crate) mod transaction;
-mod unlink;
 pub(crate) mod updates;
 mod watches;
 mod writes;
@@ -108,6 +106,8 @@ use expiry::{ExpirySweep, FieldSweeps};
 pub use flush::RecentFrames;
 pub use former_members::{RETURN_WINDOW_MS, Standing};
 pub use homes::{Forced, HomeMap};
+use legacy::unlink::AwaitedSum;
+pub use legacy::unlink::UnseenWrites;
 pub use locks::SLEW_INTERVAL;
 use missing::{MissingValues, patched};
 pub use peers::PeerStatus;
@@ -123,8 +123,6 @@ pub(crate) use sums::{FoldedSum, borrowed};
 use tombstones::Tombstones;
 pub use tracking::{ReadTracker, Stale, StaleKey};
 use transaction::OnceStage;
-use unlink::Unlinks;
-pub use unlink::UnseenWrites;
 use updates::Updates;
 pub use watches::Watches;
 pub(crate) use writes::Portable;
@@ -208,7 +206,7 @@ pub struct Store {
     pub(crate) missing: MissingValues,
     sweep: ExpirySweep,
     purges: Purges,
-    unlinks: Unlinks,
+    awaited_sum: AwaitedSum,
     field_sweeps: FieldSweeps,
     hll_sweep: hll_folds::HllSweep,
     updates: Updates,
@@ -304,7 +302,7 @@ impl Store {
             updates: Updates::default(),
             tombstones: Tombstones::default(),
             purges: Purges::default(),
-            unlinks: Unlinks::default(),
+            awaited_sum: AwaitedSum::default(),
             expired_sums: Vec::new(),
             save: None,
             omissions: Vec::new(),

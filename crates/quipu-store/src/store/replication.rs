@@ -22,7 +22,6 @@ use super::missing::{Patched, patched, strings_of};
 use super::purge::TIME_RETENTION;
 use super::races::{find_races, report_forgotten_times, report_survivors};
 use super::transaction::OnceStage;
-use super::unlink::concurrent_writes;
 use super::{fields, updates};
 use crate::causal::{Author, Dot, Incarnation};
 use crate::database::{Databases, RESERVED, key_at};
@@ -42,7 +41,7 @@ pub enum Receipt {
     Known,
     /// A causal dependency of the frame has not arrived yet. Pass the frame in again later.
     Early,
-    /// The frame has a flush or an `UNLINK`, which needs frames that its author had not seen and that the store no
+    /// The frame has a flush or an `UNLINK` of 0.1.7, which needs frames that its author had not seen and that the store no
     /// longer keeps. Pass those to [`Store::receive_flush`] or to [a search](Store::begin_unlink_search), or load a
     /// snapshot from a site that has applied the frame.
     Forgotten,
@@ -73,11 +72,11 @@ impl Store {
             dot,
             seen: self.history.all_known(),
         };
-        let unlinked = self.keys.apply(change, &author, &self.history, &|_| None);
         if !self.draft.is_on() {
             self.tombstones
-                .record(change, unlinked, &author, &self.history, self.now);
+                .record(change, &author, &self.history, self.now);
         }
+        self.keys.apply(change, &author, &self.history, &|_| None);
         if change.key() == RESERVED {
             self.read_reserved();
         }
@@ -174,7 +173,7 @@ impl Store {
     }
 
     /// Numbers a change and puts it into the open frame, without applying it. Returns its dot.
-    pub(super) fn append(&mut self, change: &Change<'_>) -> Dot {
+    pub(crate) fn append(&mut self, change: &Change<'_>) -> Dot {
         debug_assert!(
             change.format() <= self.format,
             "some sites cannot read {change:?}"
@@ -610,29 +609,30 @@ impl Store {
                 author.seen,
             );
         }
+        if change.is_unlink() {
+            let rest = self.remove_unlisted_sums(change, author, is_reapplied);
+            return self.apply_change(&rest, author, format, is_reapplied);
+        }
 
         self.before_change(key);
         self.replay.track_change(change, &self.keys);
+        if !is_reapplied && !self.draft.is_on() {
+            self.tombstones
+                .record(change, author, &self.history, self.now);
+        }
 
         // Count the deleted keys for `Lookups::removed`.
         let removes = !is_reapplied
             && matches!(
                 change,
-                Change::Clear { .. }
-                    | Change::Free { .. }
-                    | Change::ClearMaps { .. }
-                    | Change::UnlinkMaps { .. }
+                Change::Clear { .. } | Change::Free { .. } | Change::ClearMaps { .. }
             );
         let before = removes.then(|| self.keys.len());
         let (recent, history) = (&self.recent, &self.history);
-        let find_writes = |cells| concurrent_writes(change, author, cells, recent, history);
-        let unlinked = self.keys.apply(change, author, history, &find_writes);
+        let find_writes = |cells| recent.concurrent_writes(key, author, cells, history);
+        self.keys.apply(change, author, history, &find_writes);
         if let Some(before) = before {
             self.lookups.removed += before.saturating_sub(self.keys.len()) as u64;
-        }
-        if !is_reapplied && !self.draft.is_on() {
-            self.tombstones
-                .record(change, unlinked, author, history, self.now);
         }
 
         if is_reserved {
@@ -768,7 +768,7 @@ impl Store {
             }
         }
 
-        // An `UNLINK` needs the frames before it.
+        // A removal reads the frames before it.
         for frame in frames {
             self.reapply(&frame, &mut rows);
             self.recent.add(frame);

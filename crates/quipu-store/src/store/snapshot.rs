@@ -31,7 +31,6 @@ use super::omissions::Omissions;
 use super::races::{RaceKind, record_inexact};
 use super::save::Save;
 use super::sums::SumReader;
-use super::tombstones::TombstoneCursor;
 use crate::buffer::Rope;
 use crate::causal::{Dot, History, Times};
 use crate::database::RESERVED;
@@ -51,8 +50,9 @@ pub struct Cursor {
     /// The end of the key table at the first chunk. The keys beyond it are newer than the head, so the frames have all
     /// their content. Copying them too would make a snapshot chase the writers.
     end: Option<u32>,
-    /// The position in the tombstones, which follow the keys.
-    tombstones: TombstoneCursor,
+    /// The serial number of the next batch of tombstones, and the end of the batches after the last key. An earlier end
+    /// would lose those of a [removal without a list](legacy::unlink), which its frame cannot restore without the key.
+    tombstones: Option<(u64, u64)>,
 }
 
 /// The beginning of a head. The [`History`] follows.
@@ -203,21 +203,24 @@ impl Store {
             part = 0;
         }
 
-        let mut tombstones = Some(from.tombstones);
+        let mut tombstones = None;
         if cell >= end {
+            let (first, last) = from.tombstones.unwrap_or((0, self.tombstones.end()));
             let room = limit.saturating_sub(size + chunk.packed.len());
-            (chunk.tombstones, tombstones) = self.tombstones.chunk(from.tombstones, room);
+            let next;
+            (chunk.tombstones, next) = self.tombstones.chunk(first..last, room);
+            tombstones = next.map(|next| (next, last));
         }
 
         let bytes = chunk.encode(&self.ids_for_chunk(), &self.history);
-        let next = tombstones.map(|tombstones| Cursor {
+        let next = Cursor {
             cell,
             part,
             moves: self.keys.moves().count(),
             end: Some(end),
             tombstones,
-        });
-        (bytes, next)
+        };
+        (bytes, (cell < end || tombstones.is_some()).then_some(next))
     }
 
     /// Returns the ids by index. If this incarnation has not written, another id takes its place. No key refers to that

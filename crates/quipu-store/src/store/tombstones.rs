@@ -13,10 +13,9 @@
 //! of a sum may have left no tombstone. A merge then removes the whole sum: the increments that only this directory
 //! had stay lost, and no others return.
 
-mod unlinked;
-
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use serde::{Deserialize, Serialize};
@@ -32,7 +31,6 @@ use crate::types::Change;
 use crate::types::packed_sums::PackedSums;
 use crate::types::raft_group::ELECTED;
 use crate::types::removed_sum::{Place, RemovedSum, removed_sums};
-use unlinked::UnlinkedMap;
 
 /// The size from which a batch takes no more tombstones, in bytes. A batch is freed as a whole, so one that kept
 /// growing would never be freed.
@@ -115,46 +113,19 @@ impl Batch {
 pub(super) struct Tombstones {
     /// The batches by serial number, which lets a snapshot copy them while they change.
     batches: BTreeMap<u64, Batch>,
-    /// The maps whose sums are not in batches yet, by serial number.
-    unlinked: BTreeMap<u64, UnlinkedMap>,
     next_serial: u64,
 }
 
-/// The position of a snapshot in the tombstones. It copies the unlinked maps first, because they turn into batches.
-///
-/// Each stage ends at the serial number that was next at its beginning. The frames have the later tombstones.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum TombstoneCursor {
-    #[default]
-    Start,
-    Unlinked {
-        serial: u64,
-        cell: u32,
-        end: u64,
-    },
-    Batches {
-        serial: u64,
-        end: u64,
-    },
-}
-
 impl Tombstones {
-    /// Adds the tombstones for the sums that a change removes. `unlinked` are the maps that it has removed without a list.
+    /// Adds the tombstones for the sums that a change removes.
     #[inline]
     pub(super) fn record(
         &mut self,
         change: &Change<'_>,
-        unlinked: Vec<Object>,
         author: &Author<'_>,
         history: &History,
         now: u64,
     ) {
-        for maps in unlinked {
-            let maps = UnlinkedMap::new(change.key(), maps, author, history, now);
-            self.unlinked.insert(self.next_serial, maps);
-            self.next_serial += 1;
-        }
-
         if let Change::ClearMaps { key, seen } = change {
             return self.add_packed(key, seen, author, history, now);
         }
@@ -171,74 +142,42 @@ impl Tombstones {
         }
     }
 
-    /// Adds the tombstones of another store, except those of the removals that this store has applied itself. All are
-    /// in batches afterwards.
+    /// Adds the tombstones of another store, except those of the removals that this store has applied itself.
     pub(super) fn merge(&mut self, other: &Self, history: &History) {
-        for maps in std::mem::take(&mut self.unlinked).values() {
-            self.extend(maps.list_all());
-        }
-
-        let unlinked = other.unlinked.values().flat_map(UnlinkedMap::list_all);
-        let batches = other.batches.values().cloned().chain(unlinked);
-        self.extend(batches.filter(|batch| !history.knows(batch.removal)));
+        let batches = other.batches.values();
+        self.extend(
+            batches
+                .filter(|batch| !history.knows(batch.removal))
+                .cloned(),
+        );
     }
 
-    /// Returns about `room` bytes of batches for a snapshot, and the position of the first that does not fit.
+    /// Returns the serial number of the next batch.
+    pub(super) const fn end(&self) -> u64 {
+        self.next_serial
+    }
+
+    /// Returns about `room` bytes of batches for a snapshot, and the serial number of the first that does not fit.
     pub(super) fn chunk(
         &self,
-        mut cursor: TombstoneCursor,
+        serials: Range<u64>,
         mut room: usize,
-    ) -> (Vec<Cow<'_, Batch>>, Option<TombstoneCursor>) {
+    ) -> (Vec<Cow<'_, Batch>>, Option<u64>) {
         let mut taken = Vec::new();
-        while let Some((batches, next)) = self.step(cursor) {
-            let bytes: usize = batches.iter().map(|batch| batch.bytes.len()).sum();
-            if room == 0 && bytes > 0 {
-                return (taken, Some(cursor));
+        for (serial, batch) in self.batches.range(serials) {
+            if room == 0 {
+                return (taken, Some(*serial));
             }
 
-            room = room.saturating_sub(bytes);
-            taken.extend(batches);
-            cursor = next;
+            let batch = batch.unpacked();
+            room = room.saturating_sub(batch.bytes.len());
+            taken.push(batch);
         }
         (taken, None)
     }
 
-    /// Returns the next few batches of a snapshot and the position after them, or `None` at the end.
-    fn step(&self, cursor: TombstoneCursor) -> Option<(Vec<Cow<'_, Batch>>, TombstoneCursor)> {
-        use TombstoneCursor::{Batches, Start, Unlinked};
-
-        match cursor {
-            Start => {
-                let (serial, cell, end) = (0, 0, self.next_serial);
-                Some((Vec::new(), Unlinked { serial, cell, end }))
-            }
-            Unlinked { serial, cell, end } => {
-                let Some((&found, maps)) = self.unlinked.range(serial..end).next() else {
-                    let (serial, end) = (0, self.next_serial);
-                    return Some((Vec::new(), Batches { serial, end }));
-                };
-
-                let copied = if found == serial { cell } else { 0 };
-                let (batches, cell) = maps.list(copied.max(maps.cells.start));
-                let (serial, cell) = if cell < maps.cells.end {
-                    (found, cell)
-                } else {
-                    (found + 1, 0)
-                };
-                let batches = batches.into_iter().map(Cow::Owned).collect();
-                Some((batches, Unlinked { serial, cell, end }))
-            }
-            Batches { serial, end } => {
-                let (found, batch) = self.batches.range(serial..end).next()?;
-                let serial = found + 1;
-                Some((vec![batch.unpacked()], Batches { serial, end }))
-            }
-        }
-    }
-
     /// Decodes all tombstones, for a merge.
     pub(super) fn by_key(&self) -> TombstonesByKey<'_> {
-        debug_assert!(self.unlinked.is_empty(), "a merge would overlook maps");
         let mut all = Vec::new();
         for batch in self.batches.values() {
             debug_assert!(batch.is_valid(), "a merge would overlook tombstones");
@@ -267,7 +206,8 @@ impl Tombstones {
         }));
     }
 
-    fn add(
+    /// Adds the tombstone for one sum of the incarnation `of`.
+    pub(super) fn add(
         &mut self,
         key: &[u8],
         of: ReplicaId,
@@ -413,36 +353,7 @@ impl WholeSums {
 }
 
 impl Store {
-    /// Returns true if [`Self::free_tombstones`] may have work.
-    pub fn has_tombstones(&self) -> bool {
-        !self.tombstones.batches.is_empty() || !self.tombstones.unlinked.is_empty()
-    }
-
-    /// Returns true if [`Self::list_unlinked_sums`] has work.
-    pub fn has_unlinked_maps(&self, before: u64) -> bool {
-        let first = self.tombstones.unlinked.values().next();
-        first.is_some_and(|maps| maps.time < before)
-    }
-
-    /// Takes one step in listing the sums of the maps that were unlinked before a time, and frees each map after its
-    /// last step. Returns false if there was nothing to do.
-    pub fn list_unlinked_sums(&mut self, before: u64) -> bool {
-        let first = self.tombstones.unlinked.first_entry();
-        let Some(mut entry) = first.filter(|entry| entry.get().time < before) else {
-            return false;
-        };
-
-        let maps = entry.get_mut();
-        let batches;
-        (batches, maps.cells.start) = maps.list(maps.cells.start);
-        if maps.cells.is_empty() {
-            self.keys.free_later(entry.remove());
-        }
-        self.tombstones.extend(batches);
-        true
-    }
-
-    /// Returns the size of the tombstones, in bytes. An unlinked map counts once its sums are listed.
+    /// Returns the size of the tombstones, in bytes.
     pub fn tombstone_bytes(&self) -> usize {
         let batches = self.tombstones.batches.values();
         batches.map(|batch| batch.bytes.len()).sum()
@@ -467,23 +378,23 @@ impl Store {
         let known_by_all = &self.seen_by_former_members(others, known_by_all);
 
         let history = &self.history;
-        let mut tombstones = std::mem::take(&mut self.tombstones);
-        let is_needed = |of: ReplicaId, removal: (ReplicaId, u64), time: u64| {
-            let (remover, number) = removal;
+        let mut batches = std::mem::take(&mut self.tombstones.batches);
+        batches.retain(|_, batch| {
+            let (remover, number) = batch.removal;
             let has_removal = |version: &Version| version.of(remover) >= number;
 
             // All further increments of the author then depend on the removal.
-            let removal = history.known_dot(removal);
+            let removal = history.known_dot(batch.removal);
             let is_seen_by_author = removal.is_some_and(|removal| {
-                of == me
-                    || history.has_seen(of, removal)
-                    || reported_by(of).is_some_and(has_removal)
+                batch.of == me
+                    || history.has_seen(batch.of, removal)
+                    || reported_by(batch.of).is_some_and(has_removal)
             });
 
             // An author that has ended reports nothing, and any site may be the only one with its last increments.
-            let awaits_author = !is_member(of.node)
-                && self.standing(of.node).is_none()
-                && self.now < time.saturating_add(RETURN_WINDOW_MS);
+            let awaits_author = !is_member(batch.of.node)
+                && self.standing(batch.of.node).is_none()
+                && self.now < batch.time.saturating_add(RETURN_WINDOW_MS);
             let is_seen_by_all = has_removal(known_by_all) && !awaits_author;
             let is_needed = !is_seen_by_author && !is_seen_by_all;
             debug_assert!(
@@ -491,29 +402,13 @@ impl Store {
                 "the tombstones of an unknown removal are freed"
             );
             is_needed
-        };
-
-        let batches = &mut tombstones.batches;
-        batches.retain(|_, batch| is_needed(batch.of, batch.removal, batch.time));
-        let is_obsolete = |_: &u64, maps: &mut UnlinkedMap| {
-            !maps
-                .authors()
-                .any(|of| is_needed(of, maps.removal, maps.time))
-        };
-        let obsolete: Vec<_> = tombstones.unlinked.extract_if(.., is_obsolete).collect();
-
-        self.tombstones = tombstones;
-        if !obsolete.is_empty() {
-            self.keys.free_later(obsolete);
-        }
+        });
+        self.tombstones.batches = batches;
     }
 
     /// Frees all tombstones, at a site whose data is never merged.
     pub fn clear_tombstones(&mut self) {
         self.tombstones.batches.clear();
-        while let Some((_, maps)) = self.tombstones.unlinked.pop_first() {
-            self.keys.free_later(maps);
-        }
     }
 
     /// Adds the tombstones of a flush, before it removes the keys. A flush lists no sums, so this reads all keys,

@@ -234,7 +234,7 @@ pub(crate) enum Change<'a> {
         seen: Vec<(ReplicaId, PackedSums<'a>)>,
     },
     /// Like [`Change::ClearMaps`], but the author lists no sums. A site derives those that it needs from the frames that
-    /// the author had not seen. Since format 10.
+    /// the author had not seen. Only release 0.1.7 has written it, in format 10.
     UnlinkMaps {
         key: &'a Bytes,
         /// Some of the sums that the author had seen. A site that had to search its WAL for them adds them before it logs
@@ -556,7 +556,7 @@ impl Change<'_> {
     /// Returns true if the change removes all fields and scores that the author had seen under its key.
     pub(crate) const fn clears_maps(&self) -> bool {
         match self {
-            Self::ClearMaps { .. } | Self::UnlinkMaps { .. } => true,
+            Self::ClearMaps { .. } => true,
             Self::Free { .. } => self.is_removal(),
             _ => self.removes_key(),
         }

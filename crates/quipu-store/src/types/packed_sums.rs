@@ -1,6 +1,6 @@
 //! One incarnation's sums in a large hash or sorted set, as a removal lists them.
 //!
-//! A `ClearMaps` lists every sum that its author had seen. A site that has received a concurrent increment has only the
+//! A removal lists every sum that its author had seen. A site that has received a concurrent increment has only the
 //! new total, and needs the old one to keep exactly that increment. The list stays encoded, because a site without such
 //! increments does not look up its items.
 //!

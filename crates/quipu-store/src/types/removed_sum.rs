@@ -41,6 +41,7 @@ impl<'a> Place<'a> {
 }
 
 /// A [`Place`] that outlives its store.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum OwnedPlace {
     String,
     Field(Vec<u8>),

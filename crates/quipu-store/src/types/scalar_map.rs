@@ -175,10 +175,7 @@ impl<T: ScalarTable> ScalarMap<T> {
     }
 
     /// Returns the scalars for which `test` is true for one of the changes that wrote them.
-    pub(crate) fn scalars_with(
-        &self,
-        test: &dyn Fn(Dot) -> bool,
-    ) -> impl Iterator<Item = MapEntry<'_>> {
+    fn scalars_with(&self, test: &dyn Fn(Dot) -> bool) -> impl Iterator<Item = MapEntry<'_>> {
         match self {
             Self::Small(_) => Either::Small(self.iter().filter(|(_, scalar)| scalar.has(test))),
             Self::Large(large) => Either::Large(large.scalars_with(test)),
@@ -250,7 +247,7 @@ impl<T: ScalarTable> ScalarMap<T> {
     }
 
     /// Takes the whole map, and puts back copies of the scalars that the author of a removal had not seen entirely.
-    /// Usually there are none. `trim` can change each copy.
+    /// Usually there are none.
     ///
     /// `written` has the names of all those scalars, if they are known. Without them, this reads the whole map.
     pub(crate) fn take_seen(
@@ -258,14 +255,13 @@ impl<T: ScalarTable> ScalarMap<T> {
         author: &Author<'_>,
         written: Option<&WrittenEntries>,
         seed: u64,
-        trim: impl Fn(&[u8], &mut Scalar),
     ) -> Self {
         let old = std::mem::take(self);
         let is_unseen = |dot| !author.has_seen(dot);
         let survivors = match written {
             Some(written) => Either::Small(
                 written
-                    .keys()
+                    .iter()
                     .filter_map(|name| Some((name[..].into(), old.scalar(name)?)))
                     .filter(|(_, scalar): &MapEntry<'_>| scalar.has(&is_unseen)),
             ),
@@ -273,9 +269,7 @@ impl<T: ScalarTable> ScalarMap<T> {
         };
 
         for (name, scalar) in survivors {
-            let mut scalar = scalar.into_owned();
-            trim(&name, &mut scalar);
-            self.insert_into_table(&name, seed, scalar);
+            self.insert_into_table(&name, seed, scalar.into_owned());
         }
         old
     }

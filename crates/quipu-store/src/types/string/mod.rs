@@ -35,7 +35,7 @@
 //! - `plain.rs`: the encoding of a key that has only a written value. `written_counter.rs`: one with increments too.
 //! - `packed_counter.rs`: the encoding of any other counter, and of those in large hashes and sorted sets.
 //! - `edit.rs`, `field.rs`: one edit. `edit_log.rs`: their order. `expiry.rs`: the expiries of a field.
-//! - `continued.rs`: the removal of sums without a list of their totals.
+//! - `continued.rs`: the sums that a removal of 0.1.7 had seen, but did not list.
 //! - `writes.rs`, `commands.rs`, `commands/`: `SET`, bitmaps, `LCS` and their relatives.
 
 mod bits;

@@ -53,7 +53,6 @@ impl Sites {
             let mut store = Store::new(ReplicaId::new(NodeName::new(name), 1), 7);
             store.upgrade_format(FORMAT);
             store.set_time(NOW);
-            store.allow_unlink(Some(1));
             store
         });
         let mut stores = [paris, tokyo];

@@ -1,7 +1,9 @@
 use fastrand::Rng;
 
 use crate::collections::{LARGE, MAX_PACKED_ENTRIES};
-use crate::testing::{Cluster, apply, bulk, frames_of, id, pair, pass, restored, say, store};
+use crate::testing::{
+    Cluster, apply, bulk, frames_of, id, pair, pass, restored, say, store, unlink_without_list,
+};
 use crate::{Cursor, Frame, Receipt, Reply, Store};
 
 /// The commands for the entry `?` of a hash or a sorted set: an increment, a read, and other writes.
@@ -45,7 +47,7 @@ fn fill(store: &mut Store, command: &str, entries: usize) {
 /// The settings of all stores in a history.
 #[derive(Clone, Copy, Debug)]
 struct Options {
-    unlinks_from: Option<usize>,
+    lists_sums: bool,
     recent_bytes: usize,
 }
 
@@ -61,7 +63,6 @@ impl Cluster<Options> {
     fn configure(&mut self, now: u64) {
         for site in &mut self.sites {
             site.set_time(now);
-            site.allow_unlink(self.model.unlinks_from);
             site.recent.set_max_bytes(self.model.recent_bytes);
         }
     }
@@ -136,7 +137,6 @@ fn history(seed: u64, options: Options) -> Vec<String> {
             20..25 => "UNLINK k",
             25 | 30 => expire,
             26 if has_flushes => "FLUSHALL",
-            27 => "list",
             28 | 29 if !has_flushes => "snapshot",
             _ => "receive",
         };
@@ -144,7 +144,7 @@ fn history(seed: u64, options: Options) -> Vec<String> {
         let site = &mut cluster.sites[at];
         match action {
             "fill" => fill(site, increment, entries),
-            "list" => drop(site.list_unlinked_sums(u64::MAX)),
+            "UNLINK k" if !options.lists_sums => unlink_without_list(site, "k"),
             "snapshot" => match snapshot.take() {
                 Some(snapshot) => cluster.recover(snapshot),
                 None => snapshot = Some(cluster.begin_snapshot()),
@@ -194,9 +194,9 @@ fn an_unlink_without_a_list_reads_like_one_with_a_list() {
     let seeds = std::env::var("QUIPU_SEEDS").map_or(100, |it| it.parse().unwrap());
     for seed in 0..seeds {
         let recent_bytes = [0, 200, usize::MAX][Rng::with_seed(!seed).usize(..3)];
-        let [listed, unlisted] = [None, Some(1)].map(|unlinks_from| {
+        let [listed, unlisted] = [true, false].map(|lists_sums| {
             let options = Options {
-                unlinks_from,
+                lists_sums,
                 recent_bytes,
             };
             history(seed, options)
@@ -217,8 +217,7 @@ fn unlinked(increment: &str, entries: usize) -> ([Store; 2], Frame) {
     fill(&mut paris, increment, entries);
     pass(&mut paris, &mut tokyo);
 
-    paris.allow_unlink(Some(1));
-    say(&mut paris, "UNLINK k");
+    unlink_without_list(&mut paris, "k");
     say(&mut paris, "INCR removals");
     let removal = frames_of(&mut paris).remove(0);
     assert!(removal.bytes.len() < 100);
@@ -259,7 +258,7 @@ fn an_unlink_waits_only_for_a_forgotten_increment_of_a_counter_that_it_had_seen(
 
 #[test]
 #[ignore = "slow: large data"]
-fn a_snapshot_has_all_tombstones_of_a_map_that_is_unlinked_and_listed_meanwhile() {
+fn a_snapshot_has_all_tombstones_of_a_map_that_is_unlinked_meanwhile() {
     for Commands(increment, read, _) in [HASH, SCORES] {
         let ([mut paris, mut tokyo], removal) = unlinked(increment, 5 * LARGE);
         let mut oslo = restored(&tokyo, "oslo", 1);
@@ -272,9 +271,7 @@ fn a_snapshot_has_all_tombstones_of_a_map_that_is_unlinked_and_listed_meanwhile(
             let chunk;
             (chunk, next) = oslo.snapshot_chunk(from, 1000);
             copy.add_chunk(&chunk).unwrap();
-            if oslo.receive(&removal.bytes) == Ok(Receipt::Known) {
-                oslo.list_unlinked_sums(u64::MAX);
-            }
+            oslo.receive(&removal.bytes).unwrap();
         }
         apply(&mut copy, &[removal]);
 
@@ -283,57 +280,6 @@ fn a_snapshot_has_all_tombstones_of_a_map_that_is_unlinked_and_listed_meanwhile(
             for number in 0..5 * LARGE {
                 assert_eq!(say(store, &on(read, &number.to_string())), bulk("3"));
             }
-        }
-    }
-}
-
-#[test]
-fn an_unlinked_map_is_kept_until_the_authors_of_its_sums_have_the_removal() {
-    let ([mut paris, mut tokyo], removal) = unlinked(HASH.0, 200);
-    let others = [tokyo.id().node];
-    drop(paris.keys.take_lazy_free());
-
-    paris.free_tombstones(&others, &tokyo.version(), |_| None);
-    assert!(paris.has_tombstones() && paris.keys.take_lazy_free().is_empty());
-
-    apply(&mut tokyo, &[removal]);
-    paris.free_tombstones(&others, &tokyo.version(), |_| None);
-    assert!(!paris.has_tombstones() && !paris.keys.take_lazy_free().is_empty());
-}
-
-#[test]
-#[ignore = "slow: large data"]
-fn a_removal_of_a_large_collection_keeps_the_concurrent_writes_with_or_without_their_frames() {
-    let types = [
-        ("SADD k ?", "SCARD k"),
-        ("HSET k ? v", "HLEN k"),
-        ("HSET k ? v 7 v", "HLEN k"),
-        ("HSETEX k EX 1000 FIELDS 1 ? v", "HLEN k"),
-        ("HINCRBY k ? 1", "HLEN k"),
-        ("ZADD k 1 ?", "ZCARD k"),
-        ("ZINCRBY k 1 ?", "ZCARD k"),
-        ("RPUSH k ?", "LLEN k"),
-        ("XADD k * f ?", "XLEN k"),
-    ];
-    for (write, count) in types {
-        for (racing, recent_bytes) in [(0, usize::MAX), (2, usize::MAX), (2, 0)] {
-            let [mut paris, mut tokyo] = pair();
-            fill(&mut tokyo, write, 2 * LARGE);
-            pass(&mut tokyo, &mut paris);
-            tokyo.recent.set_max_bytes(recent_bytes);
-
-            say(&mut paris, "UNLINK k");
-            say(&mut tokyo, "INCR other");
-            for name in ["7", "new"].into_iter().take(racing) {
-                say(&mut tokyo, &on(write, name));
-            }
-            let removal = frames_of(&mut paris);
-            pass(&mut tokyo, &mut paris);
-            apply(&mut tokyo, &removal);
-
-            let expected = Reply::Integer(racing.try_into().unwrap());
-            assert_eq!(say(&mut tokyo, count), expected, "{write}");
-            assert_eq!(tokyo.dump(), paris.dump(), "{write}");
         }
     }
 }
