@@ -1,7 +1,4 @@
 //! Upgrades and downgrades. A release is simulated by the newest format that its sites read and write.
-//!
-//! While this release has the format of the previous one, a change of the release is only a restart. The server's tests
-//! `upgrade::` run the real previous release.
 
 use quipu_store::FORMAT;
 
@@ -28,9 +25,7 @@ pub(crate) fn mix_releases(cluster: &mut Cluster) -> Result<(), String> {
 impl Cluster {
     /// Restarts a site with the other release. No site can return once all run the newer one.
     pub(super) fn switch_release(&mut self, at: usize) {
-        if self.profile.format == FORMAT {
-            self.crash(at, false, Some(1));
-        } else if self.machines[at].format != FORMAT {
+        if self.machines[at].format != FORMAT {
             self.install(at, FORMAT);
         } else if self.machines.iter().any(|machine| machine.format != FORMAT) {
             self.install(at, self.profile.format);
