@@ -100,7 +100,12 @@ impl Cluster {
         loop {
             self.run(self.profile.tick / 2)?;
             match goal(self) {
-                Ok(()) => return self.take_violation(),
+                Ok(()) => {
+                    for at in self.running() {
+                        self.site(at).inspect().assert_invariants();
+                    }
+                    return self.take_violation();
+                }
                 Err(missing) if self.now >= deadline => {
                     self.trace_states();
                     return Err(format!("without faults, {missing}"));

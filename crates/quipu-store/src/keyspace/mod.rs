@@ -11,6 +11,7 @@
 //! - `compact.rs`: the fast paths of compact keys. `increments.rs`: those of counters, and pending increments.
 //! - `edited.rs`: the strings with logged edits. `hlls.rs`: the HLLs that need a fold.
 //! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must copy again.
+//! - `invariants.rs`: the check of the counts and indexes.
 
 mod compact;
 mod content;
@@ -22,6 +23,7 @@ mod fields;
 mod hlls;
 mod ids;
 mod increments;
+mod invariants;
 mod large_maps;
 mod moves;
 mod object;

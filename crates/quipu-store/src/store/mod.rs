@@ -14,6 +14,7 @@
 //! - `elected_share.rs`, `parking.rs`: the owners of the units of stocks that belong to no data directory.
 //! - `split.rs`: the keys as a split divides them among ranges.
 //! - `former_members.rs`: the sites that may return. `predecessors.rs`: those whose names are in use again.
+//! - `legacy.rs`: the data of earlier releases. `invariants.rs`: the check of the whole store.
 //!
 //! The components:
 //!
@@ -51,6 +52,7 @@ mod flush;
 mod former_members;
 mod hll_folds;
 mod homes;
+mod invariants;
 pub(crate) mod legacy;
 pub(crate) mod locks;
 pub(crate) mod missing;

@@ -176,6 +176,11 @@ impl Tombstones {
         (taken, None)
     }
 
+    /// Returns true if all batches can be decoded.
+    pub(super) fn are_valid(&self) -> bool {
+        self.batches.values().all(Batch::is_valid)
+    }
+
     /// Decodes all tombstones, for a merge.
     pub(super) fn by_key(&self) -> TombstonesByKey<'_> {
         let mut all = Vec::new();

@@ -86,7 +86,7 @@ impl<Model> Cluster<Model> {
             (0..count).for_each(|site| self.log(site));
             let mut pairs = (0..count).map(|from| (from, (from + 1) % count));
             if pairs.all(|(from, to)| self.missing(from, to).next().is_none()) {
-                return;
+                return self.sites.iter().for_each(Store::assert_invariants);
             }
             (0..count).for_each(|from| self.pass(from, (from + 1) % count, usize::MAX));
         }

@@ -605,6 +605,19 @@ impl Scalar {
         !self.increments().is_empty()
     }
 
+    /// Panics unless each entry has an increment left, and the entries of each incarnation are adjacent and in order.
+    pub(crate) fn assert_sums(&self) {
+        let sums = self.increments();
+        assert!(
+            sums.iter().all(Increments::is_alive),
+            "a removed sum is kept: {sums:?}"
+        );
+        assert!(
+            sums.is_sorted_by_key(|sum| (sum.last.incarnation(), sum.first)),
+            "a removal would list another sum than the latest: {sums:?}"
+        );
+    }
+
     fn increments(&self) -> &[Increments] {
         self.more.as_ref().map_or(&[], |more| &more.increments)
     }
