@@ -291,6 +291,27 @@ fn a_returning_site_holds_one_copy_of_the_data_and_survives_the_loss_of_its_sour
     });
 }
 
+/// A cache evicts nothing meanwhile, so that must not depend on a write of every member.
+#[test]
+#[ignore = "slow: long simulation"]
+fn a_new_site_ends_its_catching_up_although_the_others_are_idle() {
+    let profile = Profile {
+        memory: Some(MemoryLimit {
+            bytes: 10 * FILLED as u64,
+            policy: Policy::None,
+        }),
+        ..SCRIPTED
+    };
+    play(&profile, |cluster| {
+        fill(cluster, &[0])?;
+        join(cluster)?;
+        cluster.run(8000)?;
+        ensure(!cluster.host(3).is_catching_up(), || {
+            "s3 still evicts nothing".to_owned()
+        })
+    });
+}
+
 #[test]
 #[ignore = "slow: long simulation"]
 fn expired_keys_are_freed_while_a_site_is_away_and_the_others_restart() {

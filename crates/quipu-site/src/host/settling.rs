@@ -3,10 +3,12 @@
 //! It evicts nothing until then. How long that takes depends on its disk and on the other sites, so it waits for the
 //! facts and not for some time.
 
+use quipu_crdt::Lattice;
 use quipu_store::Version;
 
 use super::{Disk, Host, HostContext};
 use crate::protocol::{MonotonicTime, WalOffset};
+use crate::replica::members;
 
 /// The time after which a site counts as settled in any case, in milliseconds. A cache must evict again, even if a link
 /// does not return.
@@ -78,8 +80,11 @@ impl<D: Disk, C> Host<D, C> {
         let has_buffers = self.wal.synced() < goal.position || site.is_snapshot_in_progress();
 
         // Metadata stays for as long as a member is away, so it is not worth a wait then.
-        let has_all_links = linked + 1 >= site.members().len();
-        let has_metadata = has_all_links && !site.store.is_stable(&goal.version);
+        let others = members::others(&site.store);
+        let has_all_links = others.iter().all(|name| site.peers.is_linked(*name));
+        let on_all_disks = site.peers.on_all_disks(&others, &[]);
+        let has_metadata =
+            has_all_links && on_all_disks.is_some_and(|version| !version.includes(&goal.version));
 
         !(is_interrupted || has_buffers || has_metadata)
     }

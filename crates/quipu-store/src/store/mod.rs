@@ -662,15 +662,6 @@ impl Store {
         }
     }
 
-    /// Returns true if all changes of a version are causally stable.
-    pub fn is_stable(&self, version: &Version) -> bool {
-        let last_changes = (0..).zip(self.history.ids());
-        last_changes
-            .map(|(incarnation, id)| (incarnation, version.of(*id)))
-            .filter(|(_, number)| *number > 0)
-            .all(|(incarnation, number)| self.history.stable().has(Dot::new(incarnation, number)))
-    }
-
     /// Lets this site fold increments of its earlier incarnations, so that restarts do not make counters
     /// grow. `known_by_all` must be causally stable: every member has these changes, and this store has
     /// every change that the members had at that point.
