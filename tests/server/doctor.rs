@@ -109,6 +109,10 @@ impl ProxiedPair {
 #[ignore = "slow: waits in real time"]
 fn the_doctor_finds_races_and_its_suggested_command_prevents_them() {
     let mut cluster = ProxiedPair::start();
+    let mut operator = cluster.sites[0].client();
+    operator.expect(&[("QUIPU.CONSISTENCY 'a\"b:' local", "+OK")]);
+    cluster.sync();
+
     let batch = [
         "MULTI",
         "ZADD batch-7f9c2ba4.parts 1 $",
@@ -136,8 +140,9 @@ fn the_doctor_finds_races_and_its_suggested_command_prevents_them() {
     assert_eq!((code, &findings[1]["races"][0]["count"]), (1, &2.into()));
 
     assert_eq!(
-        paris.metric(r#"quipu_races_total{kind="add",prefix="tick:"}"#),
-        1
+        paris.metric(r#"quipu_races_total{kind="add",prefix="(other)"}"#),
+        1,
+        "metrics show only configured prefixes"
     );
     assert_eq!(
         paris.metric(r#"quipu_races_total{kind="increment",prefix="a\\"b:"}"#),

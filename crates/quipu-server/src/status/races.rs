@@ -27,14 +27,15 @@ pub(crate) fn listed(shards: &Shards) -> Vec<Race> {
     all.into_values().collect()
 }
 
-/// Returns the counts of a kind for the permanent prefixes, and the count for all others. The first few prefixes that a
-/// shard sees are *permanent*: they stay listed until a reset.
+/// Returns the counts of a kind for the prefixes that an operator has configured, and the count for all other keys.
 ///
-/// Unlike the other entries, these never decrease and their number is limited, so they can be metrics.
+/// Unlike the entries of [`listed`], these never decrease and show no part of a key, so they can be metrics.
 pub(super) fn counters(shards: &Shards, kind: RaceKind) -> (BTreeMap<&str, u64>, u64) {
     let mut counts = BTreeMap::new();
-    for race in races(shards).filter(|race| race.kind == kind && race.is_permanent) {
-        *counts.entry(race.prefix.as_str()).or_default() += race.count;
+    for shard in shards.iter() {
+        for (prefix, count) in shard.host.site().races().by_configured_prefix(kind) {
+            *counts.entry(prefix).or_default() += count;
+        }
     }
 
     let others = total(shards, kind) - counts.values().sum::<u64>();

@@ -76,7 +76,14 @@ pub fn fold_edits(
         let me = history.id(store.me).node;
         let site = sites.find(|site| *site != me).unwrap_or(me);
         if is_new {
-            record_inexact(&mut store.races, RaceKind::Edit, &key, site, now);
+            record_inexact(
+                &mut store.races,
+                &store.homes,
+                RaceKind::Edit,
+                &key,
+                site,
+                now,
+            );
         }
         // Two sites that wait for this write the same edits, so it does not matter which write wins.
         if changes.iter().all(|dot| is_known_by_linked(*dot)) {

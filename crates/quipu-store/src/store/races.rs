@@ -110,18 +110,22 @@ pub(crate) fn record_removed(
 /// Counts a race for a key that could not be merged exactly with the changes of `site`.
 pub(super) fn record_inexact(
     races: &mut Races,
+    homes: &super::HomeMap,
     kind: RaceKind,
     key: &[u8],
     site: NodeName,
     time: u64,
 ) {
-    races.found.add(&Sighting {
-        kind,
-        key: key_at(key),
-        member: None,
-        site,
-        time,
-    });
+    races.found.add(
+        &Sighting {
+            kind,
+            key: key_at(key),
+            member: None,
+            site,
+            time,
+        },
+        homes,
+    );
 }
 
 /// Announces to all sites that a transaction at the home has relied on a key, so that each site can detect
@@ -175,13 +179,16 @@ pub(super) fn report(
     member: Option<&[u8]>,
     site: NodeName,
 ) {
-    store.races.found.add(&Sighting {
-        kind,
-        key: key_at(name),
-        member,
-        site,
-        time: store.now,
-    });
+    store.races.found.add(
+        &Sighting {
+            kind,
+            key: key_at(name),
+            member,
+            site,
+            time: store.now,
+        },
+        &store.homes,
+    );
 }
 
 /// Counts a race for each expiry in a frame that is so old that this store no longer knows which values were written

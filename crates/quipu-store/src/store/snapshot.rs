@@ -471,7 +471,14 @@ impl Store {
 
             self.missing.record(keys, name);
             if sides.has_revived.take() && !has_tombstones || has_lost {
-                record_inexact(&mut self.races, RaceKind::Merge, name, partner, self.now);
+                record_inexact(
+                    &mut self.races,
+                    &self.homes,
+                    RaceKind::Merge,
+                    name,
+                    partner,
+                    self.now,
+                );
             }
         };
 

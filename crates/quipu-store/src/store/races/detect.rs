@@ -107,7 +107,7 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
 
     let now = store.now;
     let id = store.id();
-    let recent = &store.recent;
+    let (recent, homes) = (&store.recent, &store.homes);
     let super::Races {
         found,
         promises,
@@ -134,13 +134,16 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
             budget.spend(lane, checks);
             if let Some((kind, member)) = race {
                 budget.spend(lane, COST_OF_RACE);
-                found.add(&Sighting {
-                    kind,
-                    key: key_at(key),
-                    member,
-                    site,
-                    time: now,
-                });
+                found.add(
+                    &Sighting {
+                        kind,
+                        key: key_at(key),
+                        member,
+                        site,
+                        time: now,
+                    },
+                    homes,
+                );
             }
         };
 

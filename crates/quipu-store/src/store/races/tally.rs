@@ -1,16 +1,20 @@
 //! The races that a site has found, by kind and key prefix, in bounded memory.
 //!
-//! The first prefixes stay in the list, because metrics need fixed labels. Later prefixes replace each other, so the
-//! operator still sees recent races.
+//! The first prefixes stay in the list. Later prefixes replace each other, so the operator still sees recent races.
+//!
+//! These prefixes are guessed from the keys, and can contain a user's name. Metrics need no login, so they have counts
+//! of their own, by the prefixes that an operator has configured.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
 use quipu_crdt::NodeName;
 
 use super::prefix::guess_prefix;
+use crate::store::HomeMap;
 
-/// The number of prefixes of each kind that stay listed until a reset. Metrics use them as labels.
+/// The number of prefixes of each kind that stay listed until a reset.
 const MAX_PERMANENT: usize = 16;
 
 /// The maximum number of prefixes of each kind. A new one replaces the least recent that is not permanent.
@@ -134,8 +138,6 @@ pub struct Race {
     pub prefix: String,
     /// The number of received writes that have raced with a write of this site.
     pub count: u64,
-    /// True if the entry stays until a reset.
-    pub is_permanent: bool,
     /// The example's key, shortened to 128 bytes.
     pub key: Vec<u8>,
     /// The member or field that both sites wrote, shortened to 128 bytes. Empty if there is none.
@@ -160,6 +162,8 @@ pub(super) struct Sighting<'a> {
 pub struct RaceTally {
     /// The prefixes of each kind. Kinds do not share a list, so harmless races displace no others.
     lists: [Vec<Race>; RaceKind::ALL.len()],
+    /// The counts of each kind by configured prefix, for at most [`MAX_PREFIXES`] of these.
+    configured: [BTreeMap<String, u64>; RaceKind::ALL.len()],
     totals: [u64; RaceKind::ALL.len()],
     unchecked: u64,
 }
@@ -171,7 +175,7 @@ impl RaceTally {
     }
 
     /// Counts a race, and makes it the example of its kind and prefix.
-    pub(super) fn add(&mut self, sighting: &Sighting<'_>) {
+    pub(super) fn add(&mut self, sighting: &Sighting<'_>, homes: &HomeMap) {
         let Sighting {
             kind,
             key,
@@ -180,6 +184,7 @@ impl RaceTally {
             time,
         } = *sighting;
         self.totals[kind as usize] += 1;
+        self.count_for_metrics(kind, key, homes);
 
         let list = &mut self.lists[kind as usize];
         let prefix = guess_prefix(key);
@@ -193,7 +198,6 @@ impl RaceTally {
                 kind,
                 prefix: prefix.to_owned(),
                 count: 0,
-                is_permanent: list.len() < MAX_PERMANENT,
                 key: vec![],
                 member: vec![],
                 site,
@@ -209,6 +213,28 @@ impl RaceTally {
         let member = member.unwrap_or_default();
         key[..key.len().min(MAX_EXAMPLE_LEN)].clone_into(&mut race.key);
         member[..member.len().min(MAX_EXAMPLE_LEN)].clone_into(&mut race.member);
+    }
+
+    /// Counts a race for the longest prefix of its key that has a mode or a home, if there is one.
+    fn count_for_metrics(&mut self, kind: RaceKind, key: &[u8], homes: &HomeMap) {
+        let prefixes = homes.modes().map(|(prefix, _)| prefix);
+        let matching = prefixes.filter(|prefix| !prefix.is_empty() && key.starts_with(prefix));
+        let Some(prefix) = matching.last().map(String::from_utf8_lossy) else {
+            return;
+        };
+
+        let counts = &mut self.configured[kind as usize];
+        if let Some(count) = counts.get_mut(&*prefix) {
+            *count += 1;
+        } else if counts.len() < MAX_PREFIXES {
+            counts.insert(prefix.into_owned(), 1);
+        }
+    }
+
+    /// Returns the numbers of races of a kind by the prefix that was configured for their keys at the time.
+    pub fn by_configured_prefix(&self, kind: RaceKind) -> impl Iterator<Item = (&str, u64)> {
+        let counts = self.configured[kind as usize].iter();
+        counts.map(|(prefix, count)| (prefix.as_str(), *count))
     }
 
     /// Counts received changes that were not checked.

@@ -514,10 +514,10 @@ fn the_first_and_the_latest_prefixes_stay_listed() {
         .races
         .found
         .iter()
-        .map(|race| (race.prefix.clone(), race.is_permanent, race.key.len()));
+        .map(|race| (race.prefix.clone(), race.key.len()));
     let expected = (0..16)
         .chain(68..100)
-        .map(|number| (name(number) + ":", number < 16, 128));
+        .map(|number| (name(number) + ":", 128));
     assert_eq!(listed.collect::<Vec<_>>(), expected.collect::<Vec<_>>());
     assert_eq!(paris.races.found.total(Increment), 100);
 }
