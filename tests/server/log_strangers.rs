@@ -79,6 +79,7 @@ fn hello(name: &str, role: Role, format: u8) -> Hello {
         directory: 1,
         bootstrap: 0,
         role,
+        long_name: None,
     }
 }
 

@@ -61,6 +61,7 @@ pub(crate) fn expect_refused_legacy_handshake(server: &Site) {
         directory: 1,
         bootstrap: 0,
         role: Role::Voter,
+        long_name: None,
     };
     let hello = hello.encode();
     let head = format!("*2\r\n$10\r\nQUIPU.LINK\r\n${}\r\n", hello.len());

@@ -477,4 +477,9 @@ fn a_site_with_a_long_name_is_shown_and_made_the_home_by_that_name() {
 
     drop(second);
     first.until_reported("the home checkout-prod-quipu-1 is unreachable");
+    for name in ["quipu_peer_up", "quipu_home_up"] {
+        let series = format!(r#"{name}{{site="checkout-prod-quipu-1"}}"#);
+        assert_eq!(first.metric(&series), 0);
+    }
+    assert!(!first.log().contains(" ~"), "{}", first.log());
 }

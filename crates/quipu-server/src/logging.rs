@@ -124,6 +124,16 @@ impl Logger {
         site.collect_long_names(&mut self.long_names.borrow_mut());
     }
 
+    /// Adds the name of a site, which the store may lack: a new site has not declared it yet, and a witness never does.
+    pub(crate) fn add_name(&self, name: &str) {
+        self.long_names.borrow_mut().add(name);
+    }
+
+    /// Returns the long site names that are known.
+    pub(crate) fn long_names(&self) -> SiteNames {
+        self.long_names.borrow().clone()
+    }
+
     /// Writes a message, unless its level is too low.
     pub(crate) fn log(&self, level: Level, text: impl Into<String>) {
         if level >= self.level() {

@@ -95,17 +95,14 @@ pub(crate) async fn accept(
     {
         let error =
             "refused, because it does not use TLS with a certificate (tls-cluster is yes here)";
-        shard.get()?.logger.log_link_state(&theirs.site, error);
+        let name = theirs.long_name.as_ref().unwrap_or(&theirs.site);
+        shard.get()?.logger.log_link_state(name, error);
         return Err(ErrorKind::PermissionDenied.into());
     }
 
     let secret = auth::secrets(&shard.global().config).swap_remove(0);
     let answer = acceptor_proof(&secret, &theirs, transport).into_bytes();
-    let ours = shard
-        .get()?
-        .host
-        .site()
-        .hello(auth::challenge()?, answer.into_vec());
+    let ours = own_hello(&shard, answer.into_vec())?;
     send(&mut writer, &ByteBuf::from(ours.encode())).await?;
 
     // The other end receives no content unless it knows the secret.
@@ -126,6 +123,15 @@ pub(crate) async fn accept(
         return Ok(());
     }
     Ok(run(&shard, reader, writer, transport, &theirs).await?)
+}
+
+/// Returns this site's hello, with a new challenge and the answer to that of the other end.
+fn own_hello(shard: &ShardHandle, proof: Vec<u8>) -> io::Result<Hello> {
+    let mut hello = shard.get()?.host.site().hello(auth::challenge()?, proof);
+    if let Some(name) = &shard.global().config.site {
+        hello.set_long_name(name);
+    }
+    Ok(hello)
 }
 
 /// Sends a site of a release before the previous one the reason for its refusal. This site logs it when it dials that one.
@@ -155,8 +161,11 @@ async fn send_problem(
     copy(reader, &mut sink()).await.map(drop)
 }
 
-/// Records that the other end has this server's secret. A server also dials its own address in a list of peers.
+/// Records that the other end has this server's secret, and its name. A server also dials its own address in a list of peers.
 fn record_match(shard: &ShardHandle, ours: &Hello, theirs: &Hello) {
+    if let Some(name) = &theirs.long_name {
+        shard.global().logger.add_name(name);
+    }
     if ours.site != theirs.site {
         shard.server().borrow_mut().secret_check.confirm();
     }
@@ -189,11 +198,7 @@ fn record_mismatch(shard: &ShardHandle, ours: &Hello, theirs: &Hello) -> Result<
 /// Connects to a site and stays linked until one end stops. Fails if the connection or the authentication fails.
 /// Returns `Ok` without a new link if the sites are already linked, or in the cases of [`ends_after_hellos`].
 async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
-    let ours = shard
-        .get()?
-        .host
-        .site()
-        .hello(auth::challenge()?, Vec::new());
+    let ours = own_hello(&shard, Vec::new())?;
     let sent_at = clock::now();
 
     let tunnel_address = SharedLog::parse(address);

@@ -84,7 +84,7 @@ impl Shards {
     /// Returns the full names of the sites whose names are too long for a `NodeName`. Text for operators shows them in
     /// place of their hashes.
     pub(crate) fn long_names(&self) -> SiteNames {
-        let mut names = SiteNames::default();
+        let mut names = self.first().logger.long_names();
         for shard in self.iter() {
             shard.host.site().collect_long_names(&mut names);
         }

@@ -5,7 +5,7 @@ use std::fmt::{Display, Write as _};
 use std::net::SocketAddr;
 
 use quipu_site::{Peer, SpaceLevel, Wal, WalOffset};
-use quipu_store::RaceKind;
+use quipu_store::{RaceKind, SiteNames};
 
 use super::election::{ShardElection, awaits_voters, elections};
 use super::{
@@ -53,7 +53,10 @@ const BUCKETS: i32 = 11;
 pub(crate) fn text(server: &mut Server) -> String {
     server.command_stats.flush_repeated();
 
-    let mut page = Page::default();
+    let mut page = Page {
+        long_names: server.shards.long_names(),
+        ..Page::default()
+    };
     totals(server, &mut page);
     disk(&server.shards, &mut page);
     pubsub(&server.global.broker, &mut page);
@@ -74,6 +77,7 @@ struct Page {
     text: String,
     /// The name of the current metric.
     name: &'static str,
+    long_names: SiteNames,
 }
 
 impl Page {
@@ -106,6 +110,11 @@ impl Page {
     /// Adds a sample with one label.
     fn labelled(&mut self, label: &str, label_value: &str, value: impl Display) {
         self.sample(&format!("{{{label}=\"{}\"}}", escaped(label_value)), value);
+    }
+
+    /// Adds a sample for a site, with its whole name.
+    fn for_site(&mut self, site: &str, value: impl Display) {
+        self.labelled("site", &self.long_names.spell_out(site), value);
     }
 }
 
@@ -382,14 +391,14 @@ fn replication(server: &Server, page: &mut Page) {
     let members = members(&server.shards);
     page.metric("quipu_peer_up", "1 if the site is linked");
     for (site, (is_up, _)) in &members {
-        page.labelled("site", site, u8::from(*is_up));
+        page.for_site(site, u8::from(*is_up));
     }
     page.metric(
         "quipu_peer_lag_bytes",
         "Replication lag: bytes that a site has not acknowledged",
     );
     for (site, (_, lag)) in &members {
-        page.labelled("site", site, *lag);
+        page.for_site(site, *lag);
     }
 
     if let Some((is_up, lag)) = shared_log_state(server) {
@@ -431,7 +440,7 @@ fn replication(server: &Server, page: &mut Page) {
         "0 if a home is unreachable, catching up, has no leader, or cannot write its write-ahead log",
     );
     for (site, status) in home_statuses(&server.shards) {
-        page.labelled("site", site, u8::from(status == "up"));
+        page.for_site(site, u8::from(status == "up"));
     }
     page.metric(
         "quipu_home_missing",
@@ -521,7 +530,7 @@ fn clocks(shards: &Shards, page: &mut Page) {
         "0 if the clock of a linked site is wrong",
     );
     for (site, is_wrong) in peer_clocks(shards) {
-        page.labelled("site", site.as_str(), u8::from(!is_wrong));
+        page.for_site(site.as_str(), u8::from(!is_wrong));
     }
 }
 
@@ -546,7 +555,7 @@ fn settings(server: &Server, page: &mut Page) {
     }
 }
 
-/// Writes the races by kind and prefix. The prefix `(other)` stands for those without a label of their own.
+/// Writes the races by kind and configured prefix. The prefix `(other)` stands for all other keys.
 fn race_counts(shards: &Shards, page: &mut Page) {
     page.metric(
         "quipu_races_total",

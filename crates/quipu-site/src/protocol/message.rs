@@ -327,9 +327,12 @@ pub struct Hello {
     /// directory id, and omitted if it is 0 and no role follows.
     #[serde(skip)]
     pub bootstrap: u32,
-    /// The site's role in elections. It is encoded last, and omitted if it is the default.
+    /// The site's role in elections. It is encoded after the checksum, and omitted if it is the default and no name follows.
     #[serde(skip)]
     pub role: Role,
+    /// The site's whole name, if `site` is only its hash. It is encoded last. Releases before 0.1.8 ignore it, and send none.
+    #[serde(skip)]
+    pub long_name: Option<String>,
 }
 
 /// Returns the formats of a peer that sends none: only format 4.
@@ -356,17 +359,32 @@ impl Hello {
         )))
     }
 
+    /// Adds the site's whole name. Does nothing unless `site` is its hash, and it fits into a handshake and a line of the log.
+    pub fn set_long_name(&mut self, name: &str) {
+        const MAX_LEN: usize = 1024;
+
+        let is_hashed = name != self.site && NodeName::new(name).as_str() == self.site;
+        if is_hashed && name.len() <= MAX_LEN && !name.contains(char::is_control) {
+            self.long_name = Some(name.to_owned());
+        }
+    }
+
     /// Encodes the message.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = postcard::to_extend(self, vec![Self::BEGIN])
             .expect("a hello has no part that cannot be encoded");
         bytes.extend([self.formats.0, self.formats.1]);
         bytes.extend(self.directory.to_le_bytes());
-        if self.bootstrap != 0 || self.role != Role::Voter {
+
+        let has_role = self.role != Role::Voter || self.long_name.is_some();
+        if self.bootstrap != 0 || has_role {
             bytes.extend(self.bootstrap.to_le_bytes());
         }
-        if self.role != Role::Voter {
+        if has_role {
             bytes.push(self.role as u8);
+        }
+        if let Some(name) = &self.long_name {
+            bytes = postcard::to_extend(name, bytes).expect("a text can be encoded");
         }
         bytes
     }
@@ -397,6 +415,9 @@ impl Hello {
                 Some(2) => Role::Witness,
                 Some(_) => Role::NonVoter,
             };
+            if let Some(Ok(name)) = rest.get(13..).map(postcard::from_bytes) {
+                hello.set_long_name(name);
+            }
         }
         Ok(hello)
     }
@@ -444,6 +465,24 @@ mod tests {
                 ..hello
             };
             assert_eq!(paris.link(&previous), Ok(true));
+        }
+    }
+
+    #[test]
+    fn a_hello_carries_only_the_long_name_of_its_own_site() {
+        const NAME: &str = "redis-prod-eu-west-1c";
+        for role in [Role::Voter, Role::Witness] {
+            let mut hello = TestSite::new(NAME).hello(0, Vec::new());
+            hello.role = role;
+            let short = hello.encode();
+
+            hello.set_long_name(NAME);
+            assert_eq!(hello.long_name.as_deref(), Some(NAME));
+            assert!(hello.encode().starts_with(&short));
+            assert_eq!(Hello::decode(&hello.encode()), Ok(hello.clone()));
+
+            hello.long_name = Some("redis-prod-eu-west-1a".to_owned());
+            assert_eq!(Hello::decode(&hello.encode()).unwrap().long_name, None);
         }
     }
 

@@ -33,6 +33,7 @@ impl Site {
                 0
             },
             role: self.replica.settings().role,
+            long_name: None,
         }
     }
 

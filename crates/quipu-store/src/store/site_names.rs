@@ -25,6 +25,13 @@ impl SiteNames {
         );
     }
 
+    /// Adds a name, if it is long.
+    pub fn add(&mut self, name: &str) {
+        if NodeName::new(name).as_str() != name {
+            self.0.insert(name.to_owned());
+        }
+    }
+
     /// Replaces the hashes of names in a text with those names.
     pub fn spell_out(&self, text: impl Into<String>) -> String {
         self.0.iter().fold(text.into(), |text, name| {
