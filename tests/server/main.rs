@@ -53,6 +53,7 @@ mod nats_cluster;
 mod nats_setups;
 mod outages;
 mod pairwise;
+mod probes;
 mod production;
 mod prometheus;
 mod protocol;

@@ -7,7 +7,7 @@ use crate::nats::Nats;
 /// Sends a `GET` to a metrics port, and returns the whole response, escaped.
 pub(crate) fn probe(port: u16, path: &str) -> String {
     let mut client = Client::connect(port);
-    client.send(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes());
+    client.send(format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n").as_bytes());
     client.read_until_closed()
 }
 

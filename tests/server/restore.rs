@@ -162,6 +162,18 @@ fn a_restored_site_cannot_get_a_name_with_the_stream_ids_of_a_member() {
 }
 
 #[test]
+fn the_replaced_data_can_stay_on_the_disk_of_a_restore() {
+    let site = Site::start("paris", "");
+    expect_exit(&site, "backup saved --data data", 0);
+
+    let old = site.dir.path().join("disk/old-monday");
+    fs::create_dir_all(&old).unwrap();
+    fs::write(old.join("site"), "kept").unwrap();
+    expect_exit(&site, "restore saved --data disk --new-cluster", 0);
+    assert_eq!(fs::read(old.join("site")).unwrap(), b"kept");
+}
+
+#[test]
 #[ignore = "slow: starts many processes"]
 fn a_refused_restore_names_its_cause_and_leaves_nothing() {
     let (paris, _tokyo) = backed_up_pair("");

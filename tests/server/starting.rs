@@ -1,9 +1,12 @@
 //! A site that starts or joins answers its clients, shows its progress, and gives no false advice.
 
 use std::fs;
+use std::os::unix::net::UnixDatagram;
 use std::process::Command;
 
-use quipu_testkit::{Client, Proxy, Run, Signal, Site, free_ports, wait_for};
+use quipu_testkit::{
+    Client, Process, Proxy, Run, Signal, Site, TIMEOUT, free_ports, quipu_command, wait_for,
+};
 
 use crate::readiness::{probe, until_probe};
 use crate::{run_quipu, spawn_server};
@@ -58,6 +61,44 @@ fn clients_get_loading_and_the_progress_while_a_site_reads_its_directory() {
         assert_eq!(selecting.reply(), reply);
     }
     until_probe(port + 1, "/ready", " 200 ");
+}
+
+#[test]
+#[ignore = "slow: large data"]
+fn a_long_load_extends_the_timeout_of_systemd_and_answers_probes_at_maxclients() {
+    let mut site = Site::start("paris", "");
+    fill(&site, 100);
+    site.stop();
+
+    let gate = site.dir.path().join("data/synced-gate");
+    assert!(Command::new("mkfifo").arg(&gate).run().status.success());
+    let systemd = UnixDatagram::bind(site.dir.path().join("notify")).unwrap();
+    systemd.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let next_message = || {
+        let mut message = [0; 64];
+        let length = systemd.recv(&mut message).unwrap();
+        String::from_utf8_lossy(&message[..length]).into_owned()
+    };
+
+    let port = free_ports(2);
+    let mut command = quipu_command(&format!(
+        "serve --data data --port {port} --metrics {} --maxclients 1 --supervised systemd",
+        port + 1
+    ));
+    command
+        .env("NOTIFY_SOCKET", "notify")
+        .current_dir(&site.dir);
+    let _server = Process::spawn("quipu serve", &mut command);
+    assert_eq!(next_message(), "EXTEND_TIMEOUT_USEC=300000000\n");
+
+    let mut client = Client::connect(port);
+    assert!(client.call("PING").starts_with("-LOADING "));
+    assert!(probe(port + 1, "/health").contains(" 200 "));
+
+    fs::write(gate, "0").unwrap();
+    let mut messages = std::iter::repeat_with(next_message);
+    let last = messages.find(|message| !message.starts_with("EXTEND_"));
+    assert_eq!(last.unwrap(), "READY=1\n");
 }
 
 #[test]

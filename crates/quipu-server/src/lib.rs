@@ -181,6 +181,9 @@ fn serve_boxed(
     }
 
     let logger = Logger::new(log, config.level);
+    if let Some(name) = &config.site {
+        logger.add_name(name);
+    }
     run(config, ready, logger)
 }
 
@@ -227,10 +230,11 @@ fn run(
         clients: &listeners,
         http: http_listeners
             .iter()
-            .map(http::HttpListener::socket)
+            .map(|listener| listener.socket(&certificates))
             .collect(),
         acceptor: certificates.acceptor(),
         max_clients: config.max_clients,
+        on_progress: config.service.on_start_progress,
     };
     let ranges = start::initial_ranges(&config);
     let sizes = ranges

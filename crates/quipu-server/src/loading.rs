@@ -11,13 +11,15 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
-use tokio::task::LocalSet;
+use tokio::task::{LocalSet, yield_now};
 
 use crate::client::listen::{Arrival, Listener};
+use crate::http::HttpSocket;
 use crate::logging::{Logger, megabytes};
+use crate::net::allowance::Allowance;
+use crate::net::limits::MAX_PROBES;
 use crate::net::stream::accept;
 use crate::net::tls::TlsAcceptor;
 use crate::storage::loading::{LoadStatus, REPORT_INTERVAL};
@@ -30,13 +32,22 @@ const MIN_BYTES: u64 = 4 << 20;
 /// The time for which the loaded server waits for connections that are in the middle of a reply or a TLS handshake.
 const LINGER: Duration = Duration::from_millis(200);
 
-/// The sockets on which clients connect.
+/// The sockets on which clients connect, and the contact with the service manager.
 pub(crate) struct Ports<'a> {
     pub(crate) clients: &'a [Listener],
-    /// The sockets for HTTP, each with true if it accepts only TLS.
-    pub(crate) http: Vec<(&'a TcpListener, bool)>,
+    pub(crate) http: Vec<HttpSocket<'a>>,
     pub(crate) acceptor: Option<TlsAcceptor>,
     pub(crate) max_clients: usize,
+    pub(crate) on_progress: Option<fn(Duration)>,
+}
+
+impl Ports<'_> {
+    /// Reports that the start advances, and is about to wait for `pause`.
+    fn report_progress(&self, pause: Duration) {
+        if let Some(report) = self.on_progress {
+            report(pause);
+        }
+    }
 }
 
 /// Calls `load`, which reads about `total` bytes and reports the size of each read. Returns its result, and the
@@ -52,6 +63,7 @@ pub(crate) fn run<T, E>(
         return Ok((load(&|_| {})?, Vec::new()));
     }
 
+    ports.report_progress(Duration::ZERO);
     logger.notice(format!(
         "loading {} from the data directory",
         megabytes(total)
@@ -65,6 +77,7 @@ pub(crate) fn run<T, E>(
 
         if current.elapsed() >= next_report.get() {
             next_report.set(current.elapsed() + REPORT_INTERVAL);
+            ports.report_progress(Duration::ZERO);
             logger.notice(format!(
                 "loaded {:.0} %, about {} s left",
                 current.percentage(),
@@ -93,6 +106,7 @@ pub(crate) fn back_off(
          stops",
         delay.as_secs()
     ));
+    ports.report_progress(delay);
     let status = Arc::new(Mutex::new(LoadStatus::begin(0)));
     answer_during(runtime, ports, &status, || std::thread::sleep(delay)).1
 }
@@ -115,7 +129,8 @@ fn answer_during<T>(
     })
 }
 
-/// Answers all connections until `is_loaded` becomes true. Closes those beyond the maximum number of clients.
+/// Answers all connections until `is_loaded` becomes true. Closes those beyond the maximum number of clients, except
+/// at the port for metrics.
 async fn answer_all(
     ports: &Ports<'_>,
     status: &Arc<Mutex<LoadStatus>>,
@@ -124,18 +139,21 @@ async fn answer_all(
     // The task of each connection holds a reference.
     let kept = Rc::new(RefCell::new(Vec::new()));
     let connections = || Rc::strong_count(&kept) - 1;
-    let begin = |connection: Boxed<'static, Option<Arrival>>| {
+    let serve = |connection: Boxed<'static, Option<Arrival>>| {
+        let kept = Rc::clone(&kept);
+        spawn(async move {
+            let arrival = connection.await;
+            kept.borrow_mut().extend(arrival);
+        });
+    };
+    let begin = |connection| {
         if connections() < ports.max_clients {
-            let kept = Rc::clone(&kept);
-            spawn(async move {
-                let arrival = connection.await;
-                kept.borrow_mut().extend(arrival);
-            });
+            serve(connection);
         }
     };
 
     let mut tasks: Vec<Boxed<'_, ()>> = Vec::new();
-    let (begin, is_loaded) = (&begin, &is_loaded);
+    let (serve, begin, is_loaded) = (&serve, &begin, &is_loaded);
     tasks.push(Box::pin(
         async move { _ = is_loaded.clone().changed().await },
     ));
@@ -154,12 +172,21 @@ async fn answer_all(
             }
         }));
     }
-    for &(listener, requires_tls) in &ports.http {
+    for port in &ports.http {
         tasks.push(Box::pin(async move {
+            let probes = Allowance::new(MAX_PROBES);
             loop {
-                let (socket, _) = accept(listener).await;
-                let connection = http::loading::serve(socket, ports.acceptor.clone(), requires_tls);
-                begin(Box::pin(connection.map(|()| None)));
+                let (socket, _) = accept(port.listener).await;
+                let connection =
+                    http::loading::serve(socket, port.acceptor.clone(), port.requires_tls);
+                let connection = Box::pin(connection.map(|()| None));
+                if port.is_for_metrics {
+                    let place = probes.take();
+                    serve(Box::pin(async move { place.hold(connection).await? }));
+                    yield_now().await;
+                } else {
+                    begin(connection);
+                }
             }
         }));
     }

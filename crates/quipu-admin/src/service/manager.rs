@@ -6,11 +6,15 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::PathBuf;
+use std::time::Duration;
 use std::{env, fs, io, process};
 
 use quipu_server::{Level, ServiceConfig};
 
 use super::messages::Messages;
+
+/// The time that systemd gives a start after each sign of progress. It covers the work after the last read of a load.
+const PATIENCE: Duration = Duration::from_mins(5);
 
 /// The pid file and the notification of systemd. Dropping this removes the pid file.
 pub(super) struct Manager {
@@ -42,7 +46,7 @@ impl Manager {
             }
         }
         if self.notifies_systemd
-            && let Err(error) = notify_systemd()
+            && let Err(error) = notify_systemd("READY=1\n")
         {
             messages.write(Level::Warning, &format!("cannot notify systemd: {error}"));
         }
@@ -60,8 +64,15 @@ impl Drop for Manager {
     }
 }
 
-/// Sends `READY=1` to `$NOTIFY_SOCKET`. Does nothing if that is not set.
-fn notify_systemd() -> io::Result<()> {
+/// Extends systemd's timeout for a start that advances, and is about to wait for `pause`.
+pub(super) fn extend_timeout(pause: Duration) {
+    let micros = pause.saturating_add(PATIENCE).as_micros();
+    // The report of readiness logs a socket that does not work.
+    let _ = notify_systemd(&format!("EXTEND_TIMEOUT_USEC={micros}\n"));
+}
+
+/// Sends a message to `$NOTIFY_SOCKET`. Does nothing if that is not set.
+fn notify_systemd(message: &str) -> io::Result<()> {
     let Some(socket) = env::var_os("NOTIFY_SOCKET") else {
         return Ok(());
     };
@@ -77,5 +88,5 @@ fn notify_systemd() -> io::Result<()> {
 
     let sender = UnixDatagram::unbound()?;
     sender.set_nonblocking(true)?;
-    sender.send_to_addr(b"READY=1\n", &address?).map(drop)
+    sender.send_to_addr(message.as_bytes(), &address?).map(drop)
 }

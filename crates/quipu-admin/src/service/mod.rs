@@ -28,7 +28,7 @@ const STOPPED: &str = "stopped; all changes are on disk";
 ///
 /// With several cores, this process only supervises the workers. Each is this program with the same arguments, so it
 /// must call this function with the same configuration.
-pub fn run(config: Config, warnings: &[String]) -> Result<ExitCode, ServiceError> {
+pub fn run(mut config: Config, warnings: &[String]) -> Result<ExitCode, ServiceError> {
     let mut messages = Messages::new(config.service.log_format, config.service.log_file.clone());
     messages.check_writable()?;
     // Workers read the same settings as their parent, which has already logged the warnings.
@@ -37,6 +37,10 @@ pub fn run(config: Config, warnings: &[String]) -> Result<ExitCode, ServiceError
     }
 
     let manager = Rc::new(Manager::new(&config.service));
+    if config.service.notifies_systemd {
+        config.service.on_start_progress = Some(manager::extend_timeout);
+    }
+
     let mut notes = Vec::new();
     let plan = match (plan::range_count(&config)?, plan::inherited()) {
         (None, _) => None,

@@ -140,8 +140,16 @@ pub(crate) async fn serve(
 
 /// Refuses a connection with an error because there are too many clients. Other servers are served anyway.
 pub(crate) async fn refuse(server: ServerHandle, socket: Accepted, error: &str) -> io::Result<()> {
-    let (mut reader, mut writer) = open(&server, socket).await?;
-    if let Some(greeting) = servers::read_greeting(&mut reader, HELLO_TIMEOUT).await {
+    // Without a limit, these connections could use up the files that the WAL and the probes need.
+    let place = server.borrow().global.clients.place_for_refusal();
+    let Some(ends) = place.hold(open(&server, socket)).await else {
+        return Ok(());
+    };
+
+    let (mut reader, mut writer) = ends?;
+    let greeting = servers::read_greeting(&mut reader, HELLO_TIMEOUT);
+    if let Some(greeting) = place.hold(greeting).await.flatten() {
+        drop(place);
         return Box::pin(servers::serve(server, greeting, reader, writer, "proxy:0")).await;
     }
 

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use rustix::net::sockopt::set_ipv6_v6only;
 use tokio::net::{TcpListener, TcpSocket, UnixStream};
 use tokio::sync::mpsc::Receiver;
-use tokio::task::spawn_local;
+use tokio::task::{spawn_local, yield_now};
 
 use super::connection;
 use crate::net::stream::{Accepted, accept};
@@ -187,17 +187,22 @@ impl Listener {
 /// Accepts clients forever.
 pub(crate) async fn accept_all(server: ServerHandle, listener: Listener) {
     loop {
-        admit(&server, listener.accept().await);
+        if !admit(&server, listener.accept().await) {
+            // The refusal may displace an older one, which frees its file in its next turn.
+            yield_now().await;
+        }
     }
 }
 
-/// Registers the client of a connection, and spawns its task.
-pub(crate) fn admit(server: &ServerHandle, arrival: Arrival) {
+/// Registers the client of a connection, and spawns its task. Returns false if that task refuses the client.
+pub(crate) fn admit(server: &ServerHandle, arrival: Arrival) -> bool {
     let client = match arrival.origin {
         Origin::Tcp { local, peer } => server.borrow_mut().admit(local, peer),
         Origin::Unix { path } => server.borrow_mut().admit_unix(&path),
     };
+    let is_admitted = client.is_ok();
     spawn_connection(Rc::clone(server), arrival.socket, arrival.input, client);
+    is_admitted
 }
 
 /// Serves the connections that threads of this process open for `REPLICAOF`. Each arrives with the user to act as.

@@ -30,6 +30,8 @@ pub struct Tls {
     pub protocols: String,
     /// True if `REPLICAOF` uses TLS.
     pub replication: bool,
+    /// True if the address for metrics accepts only TLS, and only clients with a certificate.
+    pub metrics: bool,
     /// The rule for certificates of clients. `None` requires them if there is a file or directory of authorities.
     pub auth_clients: Option<TlsRule>,
     /// The rule for encrypted links to other sites.

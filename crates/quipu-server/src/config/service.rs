@@ -1,6 +1,7 @@
 //! The settings of the operating system's processes: their number, their log, and their service manager.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// The maximum number of ranges. Each has a stream in NATS, which is slow with more.
 pub(crate) const MAX_RANGES: u16 = 1000;
@@ -24,6 +25,9 @@ pub struct ServiceConfig {
     pub pid_file: Option<PathBuf>,
     /// True if systemd is told when the server is ready.
     pub notifies_systemd: bool,
+    /// A function that a long start calls every few seconds while it advances. Its argument is the time for which the
+    /// start is about to wait on purpose.
+    pub on_start_progress: Option<fn(Duration)>,
 }
 
 impl Default for ServiceConfig {
@@ -37,6 +41,7 @@ impl Default for ServiceConfig {
             log_format: None,
             pid_file: None,
             notifies_systemd: false,
+            on_start_progress: None,
         }
     }
 }

@@ -21,6 +21,9 @@ use super::timeouts::read_body;
 use crate::registry::{Buffer, Client};
 use crate::server::ServerHandle;
 
+/// The maximum size of a request's body at the port for metrics, in bytes.
+const MAX_PROBE_BODY: usize = 64 << 10;
+
 /// Everything that the requests of one connection need.
 #[derive(Clone)]
 pub(super) struct Gateway {
@@ -81,6 +84,13 @@ impl Gateway {
             return Ok(StatusCode::NO_CONTENT.into_response());
         }
         let Clearance { grant, max_body } = self.admit(&request).await?;
+
+        // No budget limits the buffers of the port for metrics, and its endpoints take no body.
+        let max_body = if self.rules.is_for_metrics {
+            Some(MAX_PROBE_BODY)
+        } else {
+            max_body
+        };
 
         let (mut head, body) = request.into_parts();
         let body = read_body(body, max_body, self.timeout, &self.client.buffers).await?;

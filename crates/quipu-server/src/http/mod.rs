@@ -12,6 +12,7 @@
 //! - `watch.rs`: a stream of events. `unsent.rs`: its backlog. `values.rs`: the event of a key.
 //! - `collections.rs`: the changes of sets and hashes. `merge_patch.rs`: their encoding.
 //! - `source_part.rs`: the transactions of an outbox. `rejections.rs`: its errors, which are kept for a retry.
+//! - `metrics_port.rs`: the spare files of the port for metrics and probes.
 //! - `prefixes.rs`: the prefixes that a sharded server can watch. `loading.rs`: the responses during a start.
 //!
 //! The HTTP layer checks access tokens, and permits only a short list of commands. An ACL user for each page would be
@@ -32,6 +33,7 @@ mod guard;
 mod json;
 pub(crate) mod loading;
 mod merge_patch;
+mod metrics_port;
 mod openapi;
 mod permits;
 mod prefixes;
@@ -73,11 +75,15 @@ use self::caller::{CallerHandle, HttpClient};
 use self::endpoint::Endpoint;
 use self::gateway::Gateway;
 use self::guard::Rules;
+use self::metrics_port::SpareFiles;
 use self::timeouts::TimedWriter;
 pub use self::token::Claims;
 use crate::config::Config;
 use crate::error::StartError;
+use crate::net::allowance::Allowance;
+use crate::net::limits::MAX_PROBES;
 use crate::net::stream::{ReadEnd, accept, open, plain};
+use crate::net::tls::{Certificates, TlsAcceptor};
 use crate::registry::{Buffers, Client};
 use crate::server::ServerHandle;
 use crate::tasks::{Boxed, block_on, isolate, poll_until, spawn};
@@ -97,6 +103,14 @@ pub(crate) struct HttpListener {
     requires_tls: bool,
 }
 
+/// A listener, as the server uses it while it loads its data.
+pub(crate) struct HttpSocket<'a> {
+    pub(crate) listener: &'a TcpListener,
+    pub(crate) acceptor: Option<TlsAcceptor>,
+    pub(crate) requires_tls: bool,
+    pub(crate) is_for_metrics: bool,
+}
+
 fn endpoints() -> Vec<Endpoint> {
     let mut all = data_types::endpoints();
     all.extend(states::endpoints());
@@ -110,7 +124,7 @@ fn endpoints() -> Vec<Endpoint> {
 
 /// Listens on the addresses. Also returns a log line for each. `has_tls` is true if there is a certificate.
 ///
-/// The address for metrics always accepts plain HTTP, which Prometheus and probes speak. It takes no password.
+/// The address for metrics takes no password. Without `tls-metrics` it accepts plain HTTP, which probes speak.
 pub(crate) async fn listen(
     config: &Config,
     has_tls: bool,
@@ -130,11 +144,12 @@ pub(crate) async fn listen(
         } else {
             (endpoints(), http.origins.clone(), "openapi.json")
         };
-        let scheme = if has_tls && !is_for_metrics {
-            "https"
+        let (prefers_tls, requires_tls) = if is_for_metrics {
+            (config.tls.metrics, config.tls.metrics)
         } else {
-            "http"
+            (has_tls, config.has_only_tls())
         };
+        let scheme = if prefers_tls { "https" } else { "http" };
         lines.push(format!("http   {scheme}://{address}/{path}"));
 
         let rules = Rules {
@@ -147,20 +162,36 @@ pub(crate) async fn listen(
             listener,
             router: endpoint::router(&endpoints),
             rules: Rc::new(rules),
-            requires_tls: config.has_only_tls() && !is_for_metrics,
+            requires_tls,
         });
     }
     Ok((listeners, lines))
 }
 
 impl HttpListener {
-    /// Returns the socket, and true if it accepts only TLS.
-    pub(crate) const fn socket(&self) -> (&TcpListener, bool) {
-        (&self.listener, self.requires_tls)
+    pub(crate) fn socket(&self, certificates: &Certificates) -> HttpSocket<'_> {
+        HttpSocket {
+            listener: &self.listener,
+            acceptor: self.acceptor(certificates),
+            requires_tls: self.requires_tls,
+            is_for_metrics: self.rules.is_for_metrics,
+        }
+    }
+
+    fn acceptor(&self, certificates: &Certificates) -> Option<TlsAcceptor> {
+        if self.rules.is_for_metrics {
+            certificates.metrics_acceptor()
+        } else {
+            certificates.acceptor()
+        }
     }
 
     pub(crate) async fn accept_all(self, server: ServerHandle) {
         let this = Rc::new(self);
+        if this.rules.is_for_metrics {
+            return this.accept_probes(server).await;
+        }
+
         loop {
             let (socket, address) = accept(&this.listener).await;
             let client = server.borrow_mut().admit(socket.local_addr().ok(), address);
@@ -172,10 +203,28 @@ impl HttpListener {
         }
     }
 
+    /// Accepts the connections of the port for metrics forever. The limits for clients do not apply to them.
+    async fn accept_probes(self: Rc<Self>, server: ServerHandle) {
+        let allowance = Allowance::new(MAX_PROBES);
+        let spare = Rc::new(SpareFiles::new());
+        loop {
+            let (socket, address) = spare.accept(&self.listener).await;
+            let local = socket.local_addr().ok();
+            let client = server.borrow_mut().admit_probe(local, address);
+            let connection = Rc::clone(&self).serve(Rc::clone(&server), socket, client);
+
+            let (this, spare, place) = (Rc::clone(&self), Rc::clone(&spare), allowance.take());
+            spawn(async move {
+                place.hold(Box::pin(connection)).await;
+                spare.refill(&this.listener);
+            });
+        }
+    }
+
     /// Serves one connection until it ends, or its client is killed. A running batch of an outbox may outlast the
     /// connection by the HTTP timeout.
     async fn serve(self: Rc<Self>, server: ServerHandle, socket: TcpStream, client: Rc<Client>) {
-        let acceptor = server.borrow().certificates.acceptor();
+        let acceptor = self.acceptor(&server.borrow().certificates);
         let limit = Duration::from_secs(server.borrow().tunables.http_timeout.into());
 
         // A failure is harmless: responses are only slower.

@@ -19,6 +19,9 @@ pub enum TlsError {
     /// The certificates of clients must be verified, and no authority is set.
     #[error("client certificates need --tls-ca-cert-file, or --tls-auth-clients no")]
     NoClientAuthority,
+    /// The port for metrics must verify certificates, and no authority is set.
+    #[error("--tls-metrics yes needs --tls-ca-cert-file, to verify the certificates of clients")]
+    NoMetricsAuthority,
     /// The certificates of other sites must be verified, and no authority is set.
     #[error("--tls-cluster needs --tls-ca-cert-file")]
     NoClusterAuthority,

@@ -9,8 +9,17 @@ use rustix::net::sockopt::{
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpStream;
 
-/// Files that the server needs beside client connections: the WAL, snapshots, and links to other sites.
+/// Files that the server needs beside client connections: the WAL, snapshots, links to other sites, and those below.
 const RESERVED_FILES: u64 = 200;
+
+/// The maximum number of connections to the port for metrics and probes.
+pub(crate) const MAX_PROBES: usize = 32;
+
+/// The number of descriptors that this port holds for a time without any free one.
+pub(crate) const SPARE_FILES: usize = 4;
+
+/// The maximum number of connections beyond `maxclients` that wait for their refusal.
+pub(crate) const MAX_REFUSALS: usize = 48;
 
 /// `OPEN_MAX` of macOS, which can refuse a higher limit of open files although the hard limit is unlimited.
 const MACOS_MAX_OPEN_FILES: u64 = 10_240;

@@ -73,6 +73,8 @@ impl TlsAcceptor {
 #[derive(Clone, Default)]
 pub(crate) struct Certificates {
     acceptor: Option<TlsAcceptor>,
+    /// The acceptor for `tls-metrics`, which requires a certificate.
+    private_acceptor: Option<TlsAcceptor>,
     connector: Option<TlsConnector>,
     validities: Vec<CertificateValidity>,
     /// The [`digest`] of the files from which these were read.
@@ -93,7 +95,7 @@ impl Certificates {
 
         let (cert_file, key_file) = match (&tls.cert_file, &tls.key_file) {
             (Some(cert), Some(key)) => (cert, key),
-            (None, None) if tls.port.is_none() && tls.cluster == TlsRule::No => {
+            (None, None) if tls.port.is_none() && tls.cluster == TlsRule::No && !tls.metrics => {
                 return Ok(Self {
                     validities: validity::read_all(tls)?,
                     digest,
@@ -103,17 +105,34 @@ impl Certificates {
             _ => return Err(TlsError::NoIdentity),
         };
 
-        let clients = server_config(tls, cert_file, key_file)?;
+        let rule = match tls.auth_clients() {
+            // Sites have certificates, although clients need none.
+            TlsRule::No if tls.cluster != TlsRule::No => TlsRule::Optional,
+            rule => rule,
+        };
+        let clients = server_config(tls, rule, cert_file, key_file)?;
         let mut servers = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&versions(tls)?)?
             .with_no_client_auth()
             .with_cert_resolver(Arc::clone(&clients.cert_resolver));
         servers.alpn_protocols = vec![SERVER_PROTOCOL.to_vec()];
-        let acceptor = Some(TlsAcceptor {
+        let acceptor = TlsAcceptor {
             clients: clients.into(),
             servers: servers.into(),
             admits_servers: false,
-        });
+        };
+
+        let private_acceptor = if !tls.metrics {
+            None
+        } else if tls.authorities().is_empty() {
+            return Err(TlsError::NoMetricsAuthority);
+        } else {
+            // These settings have their own cache of sessions, so a session without a certificate cannot be resumed here.
+            Some(TlsAcceptor {
+                clients: server_config(tls, TlsRule::Yes, cert_file, key_file)?.into(),
+                ..acceptor.clone()
+            })
+        };
 
         let connector = if tls.cluster == TlsRule::No {
             None
@@ -121,7 +140,8 @@ impl Certificates {
             Some(Arc::new(link_config(tls)?).into())
         };
         Ok(Self {
-            acceptor,
+            acceptor: Some(acceptor),
+            private_acceptor,
             connector,
             validities: validity::read_all(tls)?,
             digest,
@@ -142,21 +162,27 @@ impl Certificates {
         self.acceptor.clone()
     }
 
+    /// Returns the acceptor for the port of metrics. With `tls-metrics`, there always is one.
+    pub(crate) fn metrics_acceptor(&self) -> Option<TlsAcceptor> {
+        self.private_acceptor.clone().or_else(|| self.acceptor())
+    }
+
     /// Returns the connector of encrypted links to other sites, if they are configured.
     pub(crate) fn connector(&self) -> Option<TlsConnector> {
         self.connector.clone()
     }
 }
 
-fn server_config(tls: &Tls, cert_file: &Path, key_file: &Path) -> Result<ServerConfig, TlsError> {
+/// Returns the settings of accepted connections, with a rule for the certificates of clients.
+fn server_config(
+    tls: &Tls,
+    rule: TlsRule,
+    cert_file: &Path,
+    key_file: &Path,
+) -> Result<ServerConfig, TlsError> {
     let builder =
         ServerConfig::builder_with_provider(provider()).with_protocol_versions(&versions(tls)?)?;
 
-    let rule = match tls.auth_clients() {
-        // Sites have certificates, although clients need none.
-        TlsRule::No if tls.cluster != TlsRule::No => TlsRule::Optional,
-        rule => rule,
-    };
     let builder = match (rule, &*tls.authorities()) {
         (TlsRule::No, _) => builder.with_no_client_auth(),
         (_, []) => return Err(TlsError::NoClientAuthority),

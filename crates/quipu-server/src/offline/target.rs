@@ -42,7 +42,7 @@ impl TargetDir {
 
         let was_interrupted = path.join(MARKER).exists();
         let is_expected = |name: &String| {
-            name == "lost+found" || was_interrupted && (name == MARKER || is_written(name))
+            is_beside_data(name) || was_interrupted && (name == MARKER || is_written(name))
         };
         if !list(&path)?.iter().all(is_expected) {
             return Err(OfflineError::NotEmpty(path));
@@ -125,6 +125,12 @@ pub(crate) fn check_finished(dir: &Path) -> Result<(), StartError> {
         return Err(StartError::Unfinished(dir.to_owned()));
     }
     Ok(())
+}
+
+/// Returns true for a name that does not keep a directory from being empty. A mounted disk has `lost+found`, and has no
+/// other place for the data that a restore replaces than a directory `old-*`.
+fn is_beside_data(name: &str) -> bool {
+    name == "lost+found" || name.starts_with("old-")
 }
 
 /// Returns true for a name that a backup, a restore or a repair can create, other than the marker.

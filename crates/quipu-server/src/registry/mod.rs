@@ -16,6 +16,8 @@ use std::rc::Rc;
 
 use crate::config::Config;
 use crate::logging::{Level, Logger};
+use crate::net::allowance::{Allowance, AllowedPlace};
+use crate::net::limits::MAX_REFUSALS;
 use buffers::Budget;
 pub(crate) use buffers::{Buffer, Buffers};
 pub(crate) use client::{Block, Client, ClientState, Push};
@@ -27,6 +29,7 @@ pub(crate) struct Clients {
     last_id: u64,
     budget: Rc<Budget>,
     counts: ClientCounts,
+    refusals: Allowance,
     logger: Logger,
 }
 
@@ -58,6 +61,7 @@ impl Clients {
             last_id: 0,
             budget,
             counts: ClientCounts::default(),
+            refusals: Allowance::new(MAX_REFUSALS),
             logger,
         }
     }
@@ -105,16 +109,27 @@ impl Clients {
     }
 
     /// Registers a client without checking the limits, and assigns its id and its budget.
-    pub(crate) fn add(&mut self, mut client: Client) -> Rc<Client> {
+    pub(crate) fn add(&mut self, client: Client) -> Rc<Client> {
+        let mut client = self.identify(client);
+        client.buffers = Buffers::new(&self.budget);
+        Rc::clone(self.by_id.entry(client.id).or_insert(Rc::new(client)))
+    }
+
+    /// Gives a new client its id. Unless it is also registered, no limit for clients counts or disconnects it.
+    pub(crate) fn identify(&mut self, mut client: Client) -> Client {
         self.last_id += 1;
         client.id = self.last_id;
-        client.buffers = Buffers::new(&self.budget);
 
         self.logger.log(
             Level::Verbose,
             format!("client {} connected from {}", client.id, client.address),
         );
-        Rc::clone(self.by_id.entry(client.id).or_insert(Rc::new(client)))
+        client
+    }
+
+    /// Returns the place in which a connection that was not admitted waits for its refusal.
+    pub(crate) fn place_for_refusal(&self) -> AllowedPlace {
+        self.refusals.take()
     }
 
     fn check_room(&self, config: &Config, new: &Client) -> Result<(), AdmitError> {

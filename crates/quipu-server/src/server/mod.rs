@@ -271,6 +271,16 @@ impl Server {
         self.global.clients.admit(&self.global.config, client)
     }
 
+    /// Returns the client of a connection to the port for metrics. It is not registered, because that port has its own limit.
+    pub(crate) fn admit_probe(
+        &mut self,
+        local: Option<SocketAddr>,
+        peer: SocketAddr,
+    ) -> Rc<Client> {
+        let client = Client::new(local, peer, DEFAULT, self.now());
+        Rc::new(self.global.clients.identify(client))
+    }
+
     /// Registers another client on the connection of `first`, as a WebSocket needs. Fails if there are too many.
     pub(crate) fn admit_sibling(&mut self, first: &Client) -> Result<Rc<Client>, AdmitError> {
         let client = first.sibling(DEFAULT, self.now());

@@ -542,6 +542,12 @@ const TLS: &[Setting] = &[
         .default("no")
         .see("[TLS between sites](operations.md#tls-between-sites)")
         .field(live!(config.tls.cluster, parse::<TlsRule>)),
+
+    setting("tls-metrics", "yes|no")
+        .help("Whether the port of --metrics requires TLS and a client certificate, also for its probes")
+        .default("no")
+        .see("[Metrics](../server/monitoring.md#metrics)")
+        .field(fixed!(config.tls.metrics, yes_no)),
 ];
 
 #[rustfmt::skip]
