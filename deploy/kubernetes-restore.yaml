@@ -19,7 +19,12 @@ spec:
     spec:
       restartPolicy: Never
       enableServiceLinks: false
-      securityContext: { runAsNonRoot: true, runAsUser: 999, runAsGroup: 999, fsGroup: 999 }
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        seccompProfile: { type: RuntimeDefault }
       containers:
         - name: restore
           # The same as in kubernetes.yaml.

@@ -50,7 +50,12 @@ spec:
       terminationGracePeriodSeconds: 60
       # The service `quipu` would set QUIPU_PORT, and so override the settings.
       enableServiceLinks: false
-      securityContext: { runAsNonRoot: true, runAsUser: 999, runAsGroup: 999, fsGroup: 999 }
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        seccompProfile: { type: RuntimeDefault }
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname

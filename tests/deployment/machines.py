@@ -19,6 +19,9 @@ PROGRAMS = STATE / "bin"
 PATIENCE = 300
 SYSTEM_PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
+# The directory in which `ssh` begins on a machine.
+LOGIN = "/srv/operator"
+
 PODS = [f"quipu-{number}" for number in range(3)]
 HOSTS = ["paris", "tokyo", "oslo", "lima", "ann", "bob", "cyd", "nats-1", "nats-2", "nats-3", *PODS, "job"]
 
@@ -89,28 +92,40 @@ class Machine:
 
     @property
     def enter(self) -> list[str]:
-        """The words that precede a command on this machine."""
-        return ["nsenter", f"--net=/run/netns/{self.name}", "chroot", str(self.root)]
+        """The words that precede a command on this machine. They are in a file, which the stand-in for `ssh` reads."""
+        return (self.directory / "enter").read_text().split()
+
+    def set_enter(self, words: list[str]) -> None:
+        (self.directory / "enter").write_text(" ".join(words))
 
     def create(self) -> None:
-        for part in ["root", "upper", "work"]:
-            (self.directory / part).mkdir(parents=True)
-        layers = f"lowerdir=/,upperdir={self.directory}/upper,workdir={self.directory}/work"
-        run("mount", "-t", "overlay", "-o", layers, "overlay", self.root)
+        """Creates a machine with the files of this one, and without a service manager."""
+        self.create_disk(Path("/"))
+        self.create_network()
         run("mount", "-t", "proc", "proc", self.root / "proc")
         run("mount", "--bind", "/dev", self.root / "dev")
         run("mount", "--bind", STATE / "hosts", self.root / "etc/hosts")
+        self.set_enter(["nsenter", f"--net=/run/netns/{self.name}", "chroot", str(self.root)])
+        self.sh("rm -rf /etc/quipu /etc/quipu.env /var/lib/quipu /var/lib/private/quipu /run/systemd")
 
-        # A replacement has the same hardware address, so that no neighbour has a stale one.
+    def create_disk(self, image: Path) -> None:
+        for part in ["root", "upper", "work"]:
+            (self.directory / part).mkdir(parents=True)
+        layers = f"lowerdir={image},upperdir={self.directory}/upper,workdir={self.directory}/work"
+        run("mount", "-t", "overlay", "-o", layers, "overlay", self.root)
+        (self.root / LOGIN.lstrip("/")).mkdir(parents=True, exist_ok=True)
+
+    def create_network(self) -> None:
         link = f"link{self.number}"
         run("ip", "netns", "add", self.name)
         run("ip", "link", "add", "name", link, "type", "veth", "peer", "name", "eth0", "netns", self.name)
         run("ip", "link", "set", link, "master", "switch", "up")
-        self.sh(f"""
-            ip link set lo up
-            ip link set eth0 address 02:00:00:00:00:{self.number} up
-            ip address add {self.address}/24 dev eth0
-            rm -rf /etc/quipu /etc/quipu.env /var/lib/quipu /var/lib/private/quipu""")
+
+        # A replacement has the same hardware address, so that no neighbour has a stale one.
+        inside = ["ip", "-netns", self.name]
+        run(*inside, "link", "set", "lo", "up")
+        run(*inside, "link", "set", "eth0", "address", f"02:00:00:00:00:{self.number}", "up")
+        run(*inside, "address", "add", f"{self.address}/24", "dev", "eth0")
 
     def sh(self, script: str) -> str:
         return run(*self.enter, "env", "-i", f"PATH={SYSTEM_PATH}", "bash", "-ec", script)

@@ -4,18 +4,16 @@ import re
 import sys
 from pathlib import Path
 
-from machines import PROGRAMS, ROOT, STATE, SYSTEM_PATH, run
+from machines import LOGIN, PROGRAMS, ROOT, STATE, SYSTEM_PATH, run
 
 TEXT = (ROOT / "docs/server/deploy.md").read_text()
 SECTIONS = dict(re.findall(r"^#+ ([^\n]+)\n(.*?)(?=^#+ |\Z)", TEXT, re.DOTALL | re.MULTILINE))
 
-# The directory of the operator, and the one in which `ssh` begins on a machine.
+# The directory of the operator.
 DESK = STATE / "desk"
-LOGIN = "/srv/operator"
 
 STAND_INS = {
-    "ssh": f'''exec nsenter --net=/run/netns/$1 chroot {STATE}/machines/$1/root \\
-        env -i PATH={SYSTEM_PATH} sh -c "cd {LOGIN} && ${{*:2}}"''',
+    "ssh": f'''exec $(cat {STATE}/machines/$1/enter) env -i PATH={SYSTEM_PATH} sh -c "cd {LOGIN} && ${{*:2}}"''',
     "scp": f'''target=${{!#}}; cp -H "${{@:1:$#-1}}" "{STATE}/machines/${{target%:*}}/root{LOGIN}/${{target#*:}}"''',
     "docker": f'exec "{sys.executable}" "{Path(__file__).with_name("containers.py")}" docker "$@"',
     "kubectl": f'exec "{sys.executable}" "{Path(__file__).with_name("containers.py")}" kubectl "$@"',
@@ -24,6 +22,13 @@ STAND_INS = {
 
 def blocks(heading: str) -> list[str]:
     return re.findall(r"^```(?:sh|python)\n(.*?)^```", SECTIONS[heading], re.DOTALL | re.MULTILINE)
+
+
+def example(page: str, language: str, word: str) -> str:
+    """Returns the one example of another page of the manual that has this word."""
+    examples = re.findall(rf"^```{language}\n(.*?)^```", (ROOT / "docs" / page).read_text(), re.DOTALL | re.MULTILINE)
+    [found] = [str(text) for text in examples if word in text]
+    return found
 
 
 def check_all_used(scenarios: str) -> None:
@@ -39,6 +44,7 @@ def prepare_desk(quipu: Path) -> None:
         (PROGRAMS / name).chmod(0o755)
     DESK.mkdir()
     (DESK / "deploy").symlink_to(ROOT / "deploy")
+    (DESK / "node_modules").symlink_to(ROOT / "target/tools/javascript/node_modules")
     (STATE / "shell").touch()
 
 

@@ -1,7 +1,8 @@
 """Follows `docs/server/deploy.md` on machines in Linux namespaces. It needs root, and changes no real file.
 
-`cargo xtask check deployment` builds the packages, and runs all scenarios. `dpkg`, the package's scripts, the unit's
-command, Prometheus, NATS and redis-py are the real ones. `ssh`, `systemctl`, `docker` and `kubectl` are stand-ins.
+`cargo xtask check deployment` builds the packages, and runs `scenarios.py`. `dpkg`, the package's scripts,
+Prometheus, NATS and the clients are the real ones. `ssh`, `docker` and `kubectl` are stand-ins.
+`cargo xtask check long-deployment` runs those of `service.py`, whose machines boot the real systemd.
 """
 
 import argparse
@@ -12,8 +13,11 @@ from pathlib import Path
 
 import manual
 import scenarios
+import service
+from debian import IMAGE, Debian
 from machines import PROGRAMS, STATE, SYSTEM_PATH, isolate
 
+SCENARIOS = scenarios.ALL | service.ALL
 UNSHARE = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
 
 
@@ -22,10 +26,13 @@ def main() -> None:
         return Path(text).resolve(strict=True)
 
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("scenario", choices=scenarios.ALL)
+    parser.add_argument("scenario", choices=SCENARIOS)
     parser.add_argument("--quipu", type=path, required=True, help="the program")
     parser.add_argument("--package", type=path, help="the Debian package")
-    parser.add_argument("--released-package", type=path, help="a package with the scripts of `released/`")
+    for release in ["0.1.6", "0.1.7"]:
+        flag = f"--package-{release.replace('.', '-')}"
+        parser.add_argument(flag, type=path, help=f"a package with the files of `released/{release}`")
+    parser.add_argument("--debian", type=path, help="a root directory from `debootstrap`, with systemd")
     parser.add_argument("--long", action="store_true", help="use more keys, machines and ranges")
     parser.add_argument("--isolated", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
@@ -38,15 +45,22 @@ def main() -> None:
         command = [*sudo, *environment, *UNSHARE, sys.executable, "-B", *sys.argv, "--isolated"]
         os.execvp(command[0], command)
 
-    manual.check_all_used(Path(scenarios.__file__).read_text())
+    manual.check_all_used(Path(scenarios.__file__).read_text() + Path(service.__file__).read_text())
     isolate()
+    if options.debian:
+        IMAGE.symlink_to(options.debian)
     manual.prepare_desk(options.quipu)
     os.environ["TMPDIR"] = str(STATE / "tmp")
     os.chdir(manual.DESK)
 
     begin = time.monotonic()
     try:
-        scenarios.ALL[options.scenario](options)
+        try:
+            SCENARIOS[options.scenario](options)
+        finally:
+            # Their control groups would outlast the namespaces.
+            for machine in Debian.running():
+                machine.destroy()
     except BaseException:
         for log in sorted((STATE / "logs").iterdir()):
             print(f"--- {log.name}\n{log.read_text()[-3000:]}", file=sys.stderr)

@@ -1,37 +1,20 @@
 """What an operator does with the commands of the manual, and what must be true after each step."""
 
 import stat
+import subprocess
 from argparse import Namespace
 from pathlib import Path
 
 import containers
 from clients import Load, Prometheus, call, connect, http_status, presents, until_healthy
-from machines import PODS, Machine, wait_for
-from manual import LOGIN, blocks, shell
+from machines import PODS, Machine, run, wait_for
+from manual import blocks, example, shell
 
 SITES = ["paris", "tokyo", "oslo"]
 
 
-def create_debian(name: str) -> Machine:
-    """Creates a machine whose `systemctl` and `sudo` are stand-ins."""
-    machine = Machine(name)
-    machine.create()
-    machine.mount(Path(__file__).with_name("systemctl.py"), "/usr/bin/systemctl", is_read_only=True)
-    machine.log.touch()
-    machine.mount(machine.log, "/var/log/quipu.log")
-    machine.sh(f"""
-        mkdir -p /run/systemd/system {LOGIN}
-        rm -f /usr/local/bin/quipu /usr/local/bin/sudo
-        ln -s /usr/bin/env /usr/local/bin/sudo""")
-    return machine
-
-
 def install(machine: Machine, package: Path) -> None:
     shell(f"scp '{package}' {machine.name}:quipu.deb; ssh {machine.name} dpkg --install quipu.deb")
-
-
-def status(machine: Machine) -> str:
-    return machine.sh("systemctl status quipu").strip()
 
 
 def until_renewed(hosts: list[str]) -> None:
@@ -82,46 +65,52 @@ def targets(hosts: list[str]) -> list[str]:
     return [f"{host}:9100" for host in hosts]
 
 
+def start_without_systemd(name: str, package: Path) -> None:
+    """Installs the package and a site's files on a new machine, and starts the server as the package's user."""
+    machine = Machine(name)
+    machine.create()
+    machine.sh("rm -f /usr/local/bin/quipu /usr/local/bin/sudo; ln -s /usr/bin/env /usr/local/bin/sudo")
+    install(machine, package)
+    assert (
+        machine.sh("systemd-analyze verify --man=no /usr/lib/systemd/system/quipu.service 2>&1 | grep quipu || true")
+        == ""
+    )
+
+    shell(f"configure {name}")
+    assert not any(file.stat().st_mode & stat.S_IRWXO for file in (machine.root / "etc/quipu").iterdir())
+    machine.sh("install -d -o quipu -m 700 /var/lib/quipu")
+    login = ["setpriv", "--reuid=quipu", "--regid=quipu", "--init-groups"]
+    with machine.log.open("ab") as log:
+        command = [*machine.enter, *login, "/usr/bin/quipu", "serve", "/etc/quipu/quipu.conf"]
+        subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+
+
 def package(options: Namespace) -> None:
-    """From three empty machines to a monitored cluster, and through its maintenance under load."""
+    """The package's files and user, the clients, monitoring and renewals. `service.py` has all that needs systemd."""
     [create], [configure], [deploy] = (
         blocks("Create the files"),
         blocks("The production configuration"),
         blocks("systemd"),
     )
     [doctor, monitor], [client] = blocks("Check the cluster"), blocks("Connect a client")
-    [renewal], [replacement] = blocks("Renew certificates"), blocks("Replace a machine")
-    [addition], [backup, restoration] = blocks("Add a machine"), blocks("Back up and restore")
-    Path(options.package.name).symlink_to(options.package)
-    paris, _, oslo = map(create_debian, SITES)
-
-    # An installation creates no cluster, even if the operator starts the service too early.
-    install(paris, options.package)
-    assert status(paris) == "inactive disabled"
-    assert (
-        paris.sh("systemd-analyze verify --man=no /usr/lib/systemd/system/quipu.service 2>&1 | grep quipu || true")
-        == ""
-    )
-    paris.sh("systemctl start quipu; test ! -e /var/lib/quipu")
-    assert status(paris) == "inactive disabled"
+    [renewal] = blocks("Renew certificates")
 
     # These certificates end soon, so that the alert has something to report.
     shell(create.strip() + " --days 20")
-    shell(configure + deploy)
+    shell(configure + deploy[: deploy.index("deploy()")])
+    for name in SITES:
+        start_without_systemd(name, options.package)
     prometheus = Prometheus(monitor)
-    for machine in map(Machine, SITES):
-        assert status(machine) == "active enabled"
-        [server] = machine.processes()
-        assert Path(f"/proc/{server}").stat().st_uid != 0
-        assert not any(file.stat().st_mode & stat.S_IRWXO for file in (machine.root / "etc/quipu").iterdir())
-        wait_for("a spare voter", lambda name=machine.name: call(name, "INFO").get("home_spare_voters"))
+    for name in SITES:
+        wait_for("a spare voter", lambda name=name: call(name, "INFO").get("home_spare_voters"))
 
     exec(client, {})  # noqa: S102
-    assert call("paris", "GET", "likes:42") == "1"
+    exec(example("server/locks.md", "python", "Sentinel"), {})  # noqa: S102
+    ioredis = example("reference/homes.md", "js", "sentinels")
+    run("node", "--input-type=module", "--eval", ioredis + "client.disconnect();")
+    wait_for("the clients' likes", lambda: call("paris", "GET", "likes:42") == "3")
     assert call("oslo", "CONFIG GET", "maxmemory") == {"maxmemory": str(4 << 30)}
     check_one_lock(SITES, "lock")
-    for batch in range(options.keys // 1000):
-        call("paris", "MSET", *(word for key in range(1000) for word in [f"views:{batch}:{key}", "1"]))
 
     load = Load(SITES)
     prometheus.until_alert(".*Certificate.*", targets(SITES))
@@ -135,70 +124,6 @@ def package(options: Namespace) -> None:
     renew(renewal.replace("--renew", "--renew-ca --renew"), SITES, load)
     assert Path("old-ca.crt").read_text() != Path("cluster/ca.crt").read_text()
     assert connect("tokyo", authority="old-ca.crt").ping()
-
-    for machine in [oslo, Machine("tokyo"), oslo] if options.long else [oslo]:
-        machine.destroy()
-        prometheus.until_alert("QuipuDown", targets([machine.name]), "firing" if options.long else "pending")
-        load.check([site for site in SITES if site != machine.name])
-        create_debian(machine.name)
-        shell(replacement.replace("oslo", machine.name))
-        until_healthy(SITES)
-        load.check(SITES)
-
-    restore(backup, restoration, "systemctl stop", SITES, load)
-
-    create_debian("lima")
-    shell(addition)
-    sites = [*SITES, "lima"]
-    prometheus.reload()
-    until_healthy(sites)
-    load.check(sites)
-    check_one_lock(sites, "another-lock")
-    assert call("lima", "CONFIG GET", "maxmemory") == {"maxmemory": str(4 << 30)}
-    assert call("lima", "DBSIZE") == options.keys + 6
-    wait_for("the new target", lambda: prometheus.instances("quipu_ready == 1") == sorted(targets(sites)))
-
-    # An upgrade restarts the service, which keeps its data.
-    before = paris.processes()
-    install(paris, options.package)
-    assert status(paris) == "active enabled" and paris.processes() != before
-    until_healthy(sites)
-    load.check(sites)
-
-
-def upgrade(options: Namespace) -> None:
-    """The package replaces that of 0.1.6, whose service had started by itself and has `/etc/quipu.env`."""
-
-    def ask(machine: Machine, port: int, command: str) -> str:
-        script = f"exec 3<>/dev/tcp/127.0.0.1/{port}; echo {command} >&3; head -1 <&3"
-        return wait_for(command, lambda: machine.sh(script)).strip()
-
-    untouched, edited, stopped = machines = [create_debian(name) for name in SITES]
-    ports = [6379, 7001, 6379]
-    for machine in machines:
-        install(machine, options.released_package)
-        assert status(machine) == "active enabled"
-        assert ask(machine, 6379, "INCR count") == ":1"
-
-    # This service has never read the file in `/etc/quipu`, and could not.
-    edited.sh("""
-        echo QUIPU_PORT=7001 >> /etc/quipu.env
-        install -d -m 700 /etc/quipu; echo 'requirepass sesame' > /etc/quipu/quipu.conf
-        systemctl restart quipu""")
-    stopped.sh("systemctl disable --now quipu")
-    before = untouched.processes()
-    for machine in machines:
-        install(machine, options.package)
-    assert [status(machine) for machine in machines] == ["active enabled", "active enabled", "inactive disabled"]
-    assert untouched.processes() != before
-
-    # Its data alone lets a service start.
-    stopped.sh("rm /etc/quipu.env; systemctl start quipu")
-    for machine, port in zip(machines, ports, strict=True):
-        assert ask(machine, port, "INCR count") == ":2"
-
-    untouched.sh("dpkg --purge quipu; test ! -e /usr/bin/quipu; test ! -e /etc/quipu.env; test -e /var/lib/quipu/site")
-    assert status(untouched) == "inactive disabled"
 
 
 def compose(_: Namespace) -> None:
@@ -254,4 +179,4 @@ def kubernetes(_: Namespace) -> None:
     assert connect(hosts[0]).incr("likes:survivor") == 1
 
 
-ALL = {scenario.__name__: scenario for scenario in [package, upgrade, compose, shards, kubernetes]}
+ALL = {scenario.__name__: scenario for scenario in [package, compose, shards, kubernetes]}

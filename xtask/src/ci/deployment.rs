@@ -2,7 +2,7 @@
 //!
 //! They need Linux, and root or `sudo` without a password, for namespaces. They change no file of this machine.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
@@ -10,10 +10,11 @@ use anyhow::Result;
 use crate::ci::QUIPU;
 use crate::command::{in_parallel, run_quietly};
 use crate::dirs;
-use crate::release::debian::Packager;
+use crate::release::debian::{Packager, bootstrap};
 use crate::release::previous;
 use crate::tools::{
-    GIT, NATS_STRICT, PYTHON, PYTHON_CLIENTS, Tool, path_with_tools, python_program,
+    GIT, NATS_STRICT, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool, ensure_programs, path_with_tools,
+    python_program,
 };
 
 pub(super) const TOOLS: &[Tool] = if cfg!(target_os = "linux") {
@@ -25,6 +26,8 @@ pub(super) const TOOLS: &[Tool] = if cfg!(target_os = "linux") {
 const LINUX_TOOLS: &[Tool] = &[
     GIT,
     NATS_STRICT,
+    NODE,
+    NPM,
     PYTHON,
     PYTHON_CLIENTS,
     Tool::Debian("dpkg-deb", "dpkg"),
@@ -32,24 +35,31 @@ const LINUX_TOOLS: &[Tool] = &[
     Tool::Debian("strip", "binutils"),
     Tool::Debian("systemd-analyze", "systemd"),
     Tool::Debian("unshare", "util-linux"),
+    Tool::NpmPackage("ioredis@5.11.1"),
     Tool::Unpacked("prometheus", "prometheus"),
 ];
 
-const SCENARIOS: [&str; 5] = ["package", "kubernetes", "compose", "upgrade", "shards"];
-
-/// Runs all scenarios. The package of the earlier release has today's program, which the step `upgrade` makes up for.
+/// Runs the scenarios that need no systemd.
 pub(super) fn check(root: &Path) -> Result<()> {
-    run(root, "deployment", &SCENARIOS, false)
-}
-
-/// Step `long-deployment`: uses more keys, machines and ranges, and upgrades from the program of the latest release.
-pub(super) fn check_long(root: &Path) -> Result<()> {
     run(
         root,
-        "long-deployment",
-        &["package", "upgrade", "shards"],
-        true,
+        "deployment",
+        &["package", "kubernetes", "compose", "shards"],
+        false,
     )
+}
+
+/// Step `long-deployment`: runs the service under the real systemd, in a fresh Debian, and uses more keys and ranges.
+/// It needs root, for `debootstrap`.
+pub(super) fn check_long(root: &Path) -> Result<()> {
+    let scenarios = [
+        "cluster",
+        "upgrade_from_0_1_7",
+        "upgrade_from_0_1_6",
+        "starts",
+        "shards",
+    ];
+    run(root, "long-deployment", &scenarios, true)
 }
 
 fn run(root: &Path, step: &str, scenarios: &[&str], is_long: bool) -> Result<()> {
@@ -65,17 +75,13 @@ fn run(root: &Path, step: &str, scenarios: &[&str], is_long: bool) -> Result<()>
         directory: &directory,
         compression: "none",
     };
-    let package = packager.build()?;
-    let released_program = if is_long {
-        previous::latest_program(root)?
-    } else {
-        program.clone()
-    };
-    let released = Packager {
-        program: &released_program,
-        ..packager
+    let mut inputs = vec![
+        ("--quipu", program.clone()),
+        ("--package", packager.build()?),
+    ];
+    if is_long {
+        inputs.extend(inputs_for_systemd(&packager)?);
     }
-    .build_released()?;
 
     // The scenarios mostly wait.
     let results = in_parallel(scenarios, 2, |scenario| {
@@ -84,11 +90,7 @@ fn run(root: &Path, step: &str, scenarios: &[&str], is_long: bool) -> Result<()>
             .arg(root.join("tests/deployment/run.py"))
             .arg(scenario)
             .args(is_long.then_some("--long"));
-        for (flag, path) in [
-            ("--quipu", &program),
-            ("--package", &package),
-            ("--released-package", &released),
-        ] {
+        for (flag, path) in &inputs {
             test.arg(flag).arg(path);
         }
         print!("{}", run_quietly(&mut test, &[0])?.printed);
@@ -96,4 +98,27 @@ fn run(root: &Path, step: &str, scenarios: &[&str], is_long: bool) -> Result<()>
     });
     results.into_iter().collect::<Result<()>>()?;
     dirs::remove(&directory)
+}
+
+/// Installs a Debian with systemd, and builds the earlier packages, which both have the program of the latest release.
+/// Returns the flags of the scenarios for these files.
+fn inputs_for_systemd(packager: &Packager<'_>) -> Result<[(&'static str, PathBuf); 3]> {
+    ensure_programs(&[
+        ("debootstrap", "debootstrap"),
+        ("systemd-nspawn", "systemd-container"),
+    ])?;
+    let debian = packager.directory.join("debian");
+    // With `libnss-systemd`, as on a usual Debian, a running dynamic user keeps `useradd` from taking its name.
+    bootstrap(&debian, &["systemd", "libnss-systemd", "sudo"])?;
+
+    let program = previous::latest_program(packager.root)?;
+    let released = Packager {
+        program: &program,
+        ..*packager
+    };
+    Ok([
+        ("--debian", debian),
+        ("--package-0-1-6", released.build_released("0.1.6")?),
+        ("--package-0-1-7", released.build_released("0.1.7")?),
+    ])
 }

@@ -135,7 +135,11 @@ const COURSE: Inputs = HARNESS.with(&[
     "npm/tests/watchdog.js",
     "crates/quipu-admin/src/dashboard",
 ]);
-const DEPLOYMENT: Inputs = SERVER.with(&["docs/server/deploy.md"]);
+const DEPLOYMENT: Inputs = SERVER.with(&[
+    "docs/server/deploy.md",
+    "docs/server/locks.md",
+    "docs/reference/homes.md",
+]);
 const PACKAGE: Inputs = SERVER.with(&["npm", "docs/library/browser.md"]);
 
 /// The step that runs before all others but those of [`STYLE`].
@@ -220,7 +224,7 @@ pub(super) const RELEASE: &[Step] = &[
         .reading(PACKAGE),
     step("outages", "Run popular job queues through a restart with data, and a time without a majority", &[], outages)
         .reading(SERVER.with(&["tests/interop"])),
-    step("long-deployment", "Follow deploy.md with 100,000 keys, and upgrade the package of the latest release",
+    step("long-deployment", "Run the package under systemd, with 100,000 keys, failed starts, restores and upgrades",
         deployment::TOOLS, deployment::check_long).reading(DEPLOYMENT),
     step("macos", "Compile the workspace and its tests for macOS",
         &[PYTHON, macos::ZIG, Tool::RustTarget(MACOS)], macos::check).reading(RUST).computing(),

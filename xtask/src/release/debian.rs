@@ -40,13 +40,19 @@ impl Packager<'_> {
         })
     }
 
-    /// Builds a package with the unit, the settings and the scripts of the releases up to 0.1.6, to test an upgrade.
-    pub(crate) fn build_released(&self) -> Result<PathBuf> {
-        const RELEASED: &str = "tests/deployment/released";
-        self.pack("0.1.6", RELEASED, |content| {
-            let released = self.root.join(RELEASED);
+    /// Builds a package with the unit, the settings and the scripts of an earlier release, to test an upgrade.
+    pub(crate) fn build_released(&self, version: &str) -> Result<PathBuf> {
+        let directory = format!("tests/deployment/released/{version}");
+        self.pack(version, &directory, |content| {
+            let released = self.root.join(&directory);
             copy(&released.join("quipu.service"), &content.join(UNIT))?;
-            let settings = fs::read_to_string(released.join("quipu.env"))?;
+
+            // Only the packages up to 0.1.6 have this file.
+            let settings = released.join("quipu.env");
+            if !settings.exists() {
+                return Ok(());
+            }
+            let settings = fs::read_to_string(settings)?;
             write(&content.join("etc/quipu.env"), &settings, 0o600)?;
             write(&content.join("DEBIAN/conffiles"), "/etc/quipu.env\n", 0o644)
         })
@@ -129,6 +135,30 @@ impl Packager<'_> {
         let (major, minor) = versions.max().context("the program does not use libc")?;
         Ok(format!("{major}.{minor}"))
     }
+}
+
+/// Installs a minimal Debian with further packages into a directory, from this machine's mirror and Debian release.
+pub(crate) fn bootstrap(directory: &Path, packages: &[&str]) -> Result<()> {
+    let list = [
+        "indextargets",
+        "--format",
+        "$(REPO_URI) $(CODENAME)",
+        "Created-By: Packages",
+    ];
+    let sources = run_quietly(Command::new("apt-get").args(list), &[0])?.printed;
+    // Skip suites such as `bookworm-updates` and `bookworm-security`, which have only some packages.
+    let mut sources = sources.lines().filter_map(|line| line.split_once(' '));
+    let (mirror, codename) = sources
+        .find(|(_, codename)| !codename.contains('-'))
+        .context("apt has no source of Debian")?;
+
+    println!("installing Debian {codename} in {}", directory.display());
+    let mut bootstrap = Command::new("debootstrap");
+    bootstrap.arg("--variant=minbase");
+    if !packages.is_empty() {
+        bootstrap.arg(format!("--include={}", packages.join(",")));
+    }
+    run_quietly(bootstrap.arg(codename).arg(directory).arg(mirror), &[0]).map(drop)
 }
 
 /// Returns Debian's name for the architecture of this machine.

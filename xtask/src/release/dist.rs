@@ -16,10 +16,10 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use super::debian::{Packager, architecture};
+use super::debian::{Packager, architecture, bootstrap};
 use super::files::{copy_docs, copy_program, write};
 use crate::ci::build_release;
-use crate::command::{run, run_quietly};
+use crate::command::run;
 use crate::dirs;
 use crate::js::npm;
 use crate::tools::ensure_programs;
@@ -29,7 +29,7 @@ const SMOKE_TEST: &str = "\
 set -e
 dpkg --install /tmp/quipu.deb
 quipu --version
-getent group quipu-secrets
+getent passwd quipu
 quipu init paris tokyo oslo --dir /tmp/cluster
 quipu serve --port 16379 --data /tmp/data --site trial &
 for attempt in $(seq 100); do
@@ -78,28 +78,7 @@ pub(crate) fn make_and_try(root: &Path) -> Result<String> {
     ensure_programs(&[("debootstrap", "debootstrap")])?;
     let release = Release::new(root)?;
     let debian = release.directory.join("debian");
-
-    // Use the same mirror and Debian release as this machine.
-    let list = [
-        "indextargets",
-        "--format",
-        "$(REPO_URI) $(CODENAME)",
-        "Created-By: Packages",
-    ];
-    let sources = run_quietly(Command::new("apt-get").args(list), &[0])?.printed;
-    // Skip suites such as `bookworm-updates` and `bookworm-security`, which have only some packages.
-    let mut sources = sources.lines().filter_map(|line| line.split_once(' '));
-    let (mirror, codename) = sources
-        .find(|(_, codename)| !codename.contains('-'))
-        .context("apt has no source of Debian")?;
-
-    println!("installing Debian {codename} in {}", debian.display());
-    let mut bootstrap = Command::new("debootstrap");
-    bootstrap
-        .args(["--variant=minbase", codename])
-        .arg(&debian)
-        .arg(mirror);
-    run_quietly(&mut bootstrap, &[0])?;
+    bootstrap(&debian, &[])?;
 
     let result = fs::copy(release.debian_package_path(), debian.join("tmp/quipu.deb"))
         .context("cannot copy the package")

@@ -273,7 +273,7 @@ fn next_steps(directory: &Path, result: &Initialized) -> Vec<Step> {
             "Copy the directory of each new site to its machine. Install the package there, and run, for example:",
             vec![
                 format!(
-                    "sudo install -D -m 640 -g quipu-secrets -t {CONFIG_DIR} {}/*",
+                    "sudo install -D -m 640 -g quipu -t {CONFIG_DIR} {}/*",
                     first.name
                 ),
                 "sudo systemctl enable --now quipu".to_owned(),
