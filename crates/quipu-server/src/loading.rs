@@ -18,7 +18,7 @@ use tokio::task::{LocalSet, yield_now};
 use crate::client::listen::{Arrival, Listener};
 use crate::http::HttpSocket;
 use crate::logging::{Logger, megabytes};
-use crate::net::allowance::Allowance;
+use crate::net::allowance::ConnectionAllowance;
 use crate::net::limits::MAX_PROBES;
 use crate::net::stream::accept;
 use crate::net::tls::TlsAcceptor;
@@ -174,7 +174,7 @@ async fn answer_all(
     }
     for port in &ports.http {
         tasks.push(Box::pin(async move {
-            let probes = Allowance::new(MAX_PROBES);
+            let probes = ConnectionAllowance::new(MAX_PROBES);
             loop {
                 let (socket, _) = accept(port.listener).await;
                 let connection =

@@ -10,7 +10,7 @@ use anyhow::Result;
 use crate::ci::QUIPU;
 use crate::command::{in_parallel, run_quietly};
 use crate::dirs;
-use crate::release::debian::{Packager, bootstrap};
+use crate::release::debian::{Packager, bootstrap, remove_root};
 use crate::release::previous;
 use crate::tools::{
     GIT, NATS_STRICT, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool, ensure_programs, path_with_tools,
@@ -39,6 +39,9 @@ const LINUX_TOOLS: &[Tool] = &[
     Tool::Unpacked("prometheus", "prometheus"),
 ];
 
+/// The root directory of the machines with systemd.
+const DEBIAN: &str = "target/debian-with-systemd";
+
 /// Runs the scenarios that need no systemd.
 pub(super) fn check(root: &Path) -> Result<()> {
     run(
@@ -50,7 +53,6 @@ pub(super) fn check(root: &Path) -> Result<()> {
 }
 
 /// Step `long-deployment`: runs the service under the real systemd, in a fresh Debian, and uses more keys and ranges.
-/// It needs root, for `debootstrap`.
 pub(super) fn check_long(root: &Path) -> Result<()> {
     let scenarios = [
         "cluster",
@@ -96,6 +98,9 @@ fn run(root: &Path, step: &str, scenarios: &[&str], is_long: bool) -> Result<()>
         print!("{}", run_quietly(&mut test, &[0])?.printed);
         anyhow::Ok(())
     });
+    if is_long {
+        remove_root(&root.join(DEBIAN))?;
+    }
     results.into_iter().collect::<Result<()>>()?;
     dirs::remove(&directory)
 }
@@ -107,7 +112,7 @@ fn inputs_for_systemd(packager: &Packager<'_>) -> Result<[(&'static str, PathBuf
         ("debootstrap", "debootstrap"),
         ("systemd-nspawn", "systemd-container"),
     ])?;
-    let debian = packager.directory.join("debian");
+    let debian = packager.root.join(DEBIAN);
     // With `libnss-systemd`, as on a usual Debian, a running dynamic user keeps `useradd` from taking its name.
     bootstrap(&debian, &["systemd", "libnss-systemd", "sudo"])?;
 

@@ -9,6 +9,7 @@ use anyhow::{Context, Result};
 use super::files::{copy, copy_docs, copy_program, write};
 use crate::command::run_quietly;
 use crate::dirs;
+use crate::tools::env_as_root;
 
 const UNIT: &str = "usr/lib/systemd/system/quipu.service";
 const SCRIPTS: [&str; 3] = ["postinst", "prerm", "postrm"];
@@ -153,12 +154,20 @@ pub(crate) fn bootstrap(directory: &Path, packages: &[&str]) -> Result<()> {
         .context("apt has no source of Debian")?;
 
     println!("installing Debian {codename} in {}", directory.display());
-    let mut bootstrap = Command::new("debootstrap");
-    bootstrap.arg("--variant=minbase");
+    remove_root(directory)?;
+    let mut bootstrap = env_as_root();
+    bootstrap.args(["debootstrap", "--variant=minbase"]);
     if !packages.is_empty() {
         bootstrap.arg(format!("--include={}", packages.join(",")));
     }
     run_quietly(bootstrap.arg(codename).arg(directory).arg(mirror), &[0]).map(drop)
+}
+
+/// Deletes a directory of [`bootstrap`], whose files belong to root.
+pub(crate) fn remove_root(directory: &Path) -> Result<()> {
+    let mut remove = env_as_root();
+    remove.args(["rm", "--recursive", "--force", "--one-file-system"]);
+    run_quietly(remove.arg(directory), &[0]).map(drop)
 }
 
 /// Returns Debian's name for the architecture of this machine.

@@ -16,7 +16,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use super::debian::{Packager, architecture, bootstrap};
+use super::debian::{Packager, architecture, bootstrap, remove_root};
 use super::files::{copy_docs, copy_program, write};
 use crate::ci::build_release;
 use crate::command::run;
@@ -87,7 +87,7 @@ pub(crate) fn make_and_try(root: &Path) -> Result<String> {
                 .arg(&debian)
                 .args(["sh", "-c", SMOKE_TEST]))
         });
-    let _ = fs::remove_dir_all(&debian);
+    remove_root(&debian)?;
     result.map(|()| printed)
 }
 

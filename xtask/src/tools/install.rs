@@ -257,8 +257,8 @@ fn link(root: &Path, installed: &Path, name: &str) -> Result<()> {
         .arg(root.join(TOOLS).join("bin").join(name)))
 }
 
-/// Runs apt-get as root. On a terminal, sudo may ask for a password.
-fn apt(args: &[&str]) -> Result<()> {
+/// Returns the command `env`, which runs as root. On a terminal, sudo may ask for a password.
+pub(crate) fn env_as_root() -> Command {
     let is_root =
         run_quietly(Command::new("id").arg("-u"), &[0]).is_ok_and(|id| id.printed.trim() == "0");
     let mut command = Command::new(if is_root { "env" } else { "sudo" });
@@ -268,8 +268,11 @@ fn apt(args: &[&str]) -> Result<()> {
         }
         command.arg("env");
     }
+    command
+}
 
-    run(command
+fn apt(args: &[&str]) -> Result<()> {
+    run(env_as_root()
         .args(["DEBIAN_FRONTEND=noninteractive", "apt-get"])
         .args(args))
 }

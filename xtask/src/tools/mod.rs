@@ -15,7 +15,7 @@ use std::process::Command;
 use anyhow::{Context, Result};
 
 use crate::command::{cargo, is_installed, run_quietly};
-pub(crate) use install::{assume_yes, ensure};
+pub(crate) use install::{assume_yes, ensure, env_as_root};
 
 /// The directory of the tools, from the root of the repository. The tests of `quipu serve` look there, too.
 pub(crate) const TOOLS: &str = "target/tools";

@@ -80,7 +80,7 @@ use self::timeouts::TimedWriter;
 pub use self::token::Claims;
 use crate::config::Config;
 use crate::error::StartError;
-use crate::net::allowance::Allowance;
+use crate::net::allowance::ConnectionAllowance;
 use crate::net::limits::MAX_PROBES;
 use crate::net::stream::{ReadEnd, accept, open, plain};
 use crate::net::tls::{Certificates, TlsAcceptor};
@@ -205,7 +205,7 @@ impl HttpListener {
 
     /// Accepts the connections of the port for metrics forever. The limits for clients do not apply to them.
     async fn accept_probes(self: Rc<Self>, server: ServerHandle) {
-        let allowance = Allowance::new(MAX_PROBES);
+        let allowance = ConnectionAllowance::new(MAX_PROBES);
         let spare = Rc::new(SpareFiles::new());
         loop {
             let (socket, address) = spare.accept(&self.listener).await;

@@ -7,16 +7,16 @@ use std::rc::{Rc, Weak};
 use tokio::sync::Notify;
 
 /// A small number of places for short connections. A new connection displaces the oldest, so idle ones block nobody.
-pub(crate) struct Allowance {
+pub(crate) struct ConnectionAllowance {
     limit: usize,
     /// The places, the oldest first. A dropped one is free.
     places: RefCell<VecDeque<Weak<Notify>>>,
 }
 
-/// The place of one connection in an [`Allowance`].
+/// The place of one connection in an [`ConnectionAllowance`].
 pub(crate) struct AllowedPlace(Rc<Notify>);
 
-impl Allowance {
+impl ConnectionAllowance {
     pub(crate) const fn new(limit: usize) -> Self {
         Self {
             limit,
@@ -64,7 +64,7 @@ mod tests {
     fn only_a_full_allowance_displaces_its_oldest_connection() {
         let is_displaced =
             |place: &AllowedPlace| place.hold(pending::<()>()).now_or_never().is_some();
-        let allowance = Allowance::new(2);
+        let allowance = ConnectionAllowance::new(2);
 
         let first = allowance.take();
         drop(allowance.take());

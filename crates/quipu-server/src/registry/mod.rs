@@ -16,7 +16,7 @@ use std::rc::Rc;
 
 use crate::config::Config;
 use crate::logging::{Level, Logger};
-use crate::net::allowance::{Allowance, AllowedPlace};
+use crate::net::allowance::{AllowedPlace, ConnectionAllowance};
 use crate::net::limits::MAX_REFUSALS;
 use buffers::Budget;
 pub(crate) use buffers::{Buffer, Buffers};
@@ -29,7 +29,7 @@ pub(crate) struct Clients {
     last_id: u64,
     budget: Rc<Budget>,
     counts: ClientCounts,
-    refusals: Allowance,
+    refusals: ConnectionAllowance,
     logger: Logger,
 }
 
@@ -61,7 +61,7 @@ impl Clients {
             last_id: 0,
             budget,
             counts: ClientCounts::default(),
-            refusals: Allowance::new(MAX_REFUSALS),
+            refusals: ConnectionAllowance::new(MAX_REFUSALS),
             logger,
         }
     }
