@@ -28,13 +28,13 @@ const CONFIGURE: &str = r#"configure() {
 
 /// The files with which a client connects.
 #[derive(Clone)]
-struct Login {
+struct ClientFiles {
     authorities: String,
     user: &'static str,
     password: String,
 }
 
-impl Login {
+impl ClientFiles {
     /// Makes a full handshake, and logs in.
     fn connect(&self, port: u16) -> io::Result<Client> {
         let mut roots = RootCertStore::empty();
@@ -58,7 +58,7 @@ impl Login {
 
 /// An application that increments a strong key at each site in turn, on a new connection each time.
 struct CountedLoad {
-    login: Mutex<Login>,
+    login: Mutex<ClientFiles>,
     acknowledged: AtomicU64,
     errors: Mutex<Vec<String>>,
     is_stopped: AtomicBool,
@@ -88,7 +88,7 @@ impl CountedLoad {
         });
     }
 
-    fn switch_to(&self, login: Login) {
+    fn switch_to(&self, login: ClientFiles) {
         self.until_served();
         *self.login.lock().unwrap() = login;
         self.until_served();
@@ -136,9 +136,9 @@ impl Deployment {
     }
 
     /// Returns the present credentials of a user.
-    fn login(&self, user: &'static str) -> Login {
+    fn login(&self, user: &'static str) -> ClientFiles {
         let read = |name: &str| fs::read_to_string(self.path("cluster").join(name)).unwrap();
-        Login {
+        ClientFiles {
             authorities: read("ca.crt"),
             user,
             password: read(&format!("{user}.password")).trim_end().to_owned(),
@@ -171,7 +171,7 @@ impl Deployment {
     }
 
     /// Waits until all sites accept or refuse a login.
-    fn until_accepted(&self, login: &Login, is_accepted: bool) {
+    fn until_accepted(&self, login: &ClientFiles, is_accepted: bool) {
         for port in self.ports() {
             wait_for("the login", || {
                 (login.connect(port).is_ok() == is_accepted).then_some(())

@@ -45,11 +45,11 @@ impl Authority {
     pub(super) fn chain(&self, files: &Directory) -> Result<Vec<X509Certificate<'_>>, InitError> {
         let mut chain = vec![self.signer(files)?];
         while let Some(last) = chain.last().filter(|last| !is_root(last)) {
-            let mut unused = self.file.all().filter(|it| !chain.contains(it));
-            let Some(issuer) = unused.find(|it| is_signed_by(last, it)) else {
+            let is_issuer =
+                |it: &X509Certificate<'_>| is_signed_by(last, it) && !chain.contains(it);
+            let Some(issuer) = self.file.all().find(is_issuer) else {
                 break;
             };
-            drop(unused);
             chain.push(issuer);
         }
         Ok(chain)

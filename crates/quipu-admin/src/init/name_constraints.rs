@@ -18,7 +18,8 @@ pub(super) fn permits(authority: &X509Certificate<'_>, name: &str) -> bool {
     ]
     .map(|subtrees| {
         let subtrees = subtrees.iter().flatten();
-        Vec::from_iter(subtrees.filter_map(|subtree| contains(&subtree.base, name)))
+        let answers = subtrees.filter_map(|subtree| contains(&subtree.base, name));
+        answers.collect::<Vec<_>>()
     });
     (permitted.is_empty() || permitted.contains(&true)) && !excluded.contains(&true)
 }
