@@ -106,15 +106,16 @@ impl Drop for StopOnDrop<'_> {
 
 /// Three running sites with read-only copies of their files.
 struct Deployment {
-    cluster: Cluster,
+    /// They come first, so that they end before their directory is removed.
     sites: Vec<Process>,
+    cluster: Cluster,
 }
 
 impl Deployment {
     fn start() -> Self {
         let mut deployment = Self {
-            cluster: Cluster::init(),
             sites: Vec::new(),
+            cluster: Cluster::init(),
         };
         deployment.shell("for site in paris tokyo oslo; do configure $site; done");
         deployment.sites = (0..3).map(|index| deployment.spawn(index)).collect();
@@ -234,7 +235,7 @@ fn blocks(heading: &str) -> Vec<String> {
 
 #[test]
 #[ignore = "needs redis-cli"]
-fn a_user_is_added_and_a_password_is_changed_without_a_failed_command() {
+fn the_manual_adds_a_user_and_changes_a_password_without_a_failed_command() {
     let deployment = Deployment::start();
     let [addition] = <[_; 1]>::try_from(blocks("## Add a user")).unwrap();
     let [change, retirement] = <[_; 2]>::try_from(blocks("## Change a password")).unwrap();
@@ -263,7 +264,7 @@ fn a_user_is_added_and_a_password_is_changed_without_a_failed_command() {
 
 #[test]
 #[ignore = "slow: starts many processes"]
-fn a_lost_authority_is_replaced_without_a_failed_command() {
+fn the_manual_replaces_a_lost_authority_without_a_failed_command() {
     let mut deployment = Deployment::start();
     let [begin, switch, retire] = <[_; 3]>::try_from(blocks("## Replace the CA")).unwrap();
     let old = deployment.login("app");
