@@ -461,3 +461,23 @@ fn a_full_disk_does_not_look_like_a_deleted_manifest() {
     disk.remove("folder").unwrap();
     assert!(!has_manifest(&disk).unwrap());
 }
+
+/// The server subtracts this bound from its memory while the buffer grows. A lower one would cause evictions.
+#[test]
+fn the_writers_buffer_never_outgrows_its_announced_bound() {
+    let mut rng = fastrand::Rng::with_seed(1);
+    let disk = Disk::new(1);
+    let me = ReplicaId::new(NodeName::new("paris"), 1);
+    let mut writer = WalWriter::new(disk.clone(), open(&disk, me, 1).unwrap().tail);
+
+    for _ in 0..200 {
+        let bits = rng.u8(..18);
+        let size = rng.usize(..1_usize << bits);
+        let mut records = Rope::default();
+        append_record(&mut records, &Rope::sharing(vec![1; size + 1]));
+
+        let bound = writer.max_memory_after(&records);
+        writer.add(&records);
+        assert!(writer.memory() <= bound, "{size}");
+    }
+}
