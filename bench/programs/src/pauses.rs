@@ -45,7 +45,7 @@ enum Operation {
     Join,
 }
 
-const OPERATIONS: [(&str, Operation); 12] = [
+const OPERATIONS: [(&str, Operation); 11] = [
     (
         "FLUSHALL of 1,000,000 keys",
         Operation::Command(&["FLUSHALL"]),

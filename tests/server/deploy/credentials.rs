@@ -19,12 +19,12 @@ use crate::production::Encrypted;
 use crate::{printed, spawn_server};
 
 /// Copies the files of a site to its machine, which is a directory of `etc`. Each file appears whole.
-const CONFIGURE: &str = r#"configure() {
+const CONFIGURE: &str = r"configure() {
     mkdir -p etc/$1
     for file in cluster/$1/*; do
         sed 's#/cluster/#/etc/#' $file > etc/new && chmod a-w etc/new && mv -f etc/new etc/${file#cluster/}
     done
-}"#;
+}";
 
 /// The files with which a client connects.
 #[derive(Clone)]

@@ -72,8 +72,8 @@ mod tests {
     use crate::command::run_quietly;
 
     fn niceness_of_child() -> i32 {
-        let output = run_quietly(&mut Command::new("nice"), &[0]).unwrap();
-        output.printed.trim().parse().unwrap()
+        let output = run_quietly(&mut Command::new("nice"), &[0]).expect("nice runs");
+        output.printed.trim().parse().expect("nice prints a number")
     }
 
     #[test]

@@ -139,7 +139,7 @@ pub(super) fn sign(
 /// Splits a sequence in DER.
 fn elements(der: &[u8]) -> Option<Vec<Vec<u8>>> {
     yasna::parse_der(der, |reader| {
-        reader.collect_sequence_of(|element| element.read_der())
+        reader.collect_sequence_of(yasna::BERReader::read_der)
     })
     .ok()
 }

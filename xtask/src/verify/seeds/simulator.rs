@@ -61,13 +61,13 @@ impl SimulatorProgram {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             name.starts_with("faults-") && path.extension().is_none()
         };
-        let built = files.iter().find(is_simulator);
-        let built = built.context("cargo has not built the simulator")?;
+        let simulator = files.iter().find(is_simulator);
+        let simulator = simulator.context("cargo has not built the simulator")?;
 
         let directory = dirs::scratch(root, "seeds")?;
         dirs::create(&directory)?;
         let path = directory.join("faults");
-        fs::copy(built, &path).with_context(|| format!("cannot write {}", path.display()))?;
+        fs::copy(simulator, &path).with_context(|| format!("cannot write {}", path.display()))?;
         Ok(Self {
             path,
             command: "cargo test-optimized -p quipu-simulation --".to_owned(),

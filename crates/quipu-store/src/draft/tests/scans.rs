@@ -117,15 +117,15 @@ fn check_history(seed: u64) {
     run.lasting = run.present.clone();
 
     let mut cursor = "0".to_owned();
-    let mut seen = BTreeSet::new();
+    let mut returned = BTreeSet::new();
     for _ in 0..400 {
         let line = format!("{} {cursor} COUNT 40", run.commands.scan);
         let mut page = texts(run.call(&line));
         cursor = page.remove(0);
-        seen.extend(page);
+        returned.extend(page);
 
         if cursor == "0" {
-            let missed = run.lasting.difference(&seen).count();
+            let missed = run.lasting.difference(&returned).count();
             return assert_eq!(missed, 0, "seed {seed}: {line}");
         }
         run.disturb();
