@@ -137,9 +137,13 @@ pub(super) fn sign(
 }
 
 /// Splits a sequence in DER.
+#[expect(
+    clippy::redundant_closure_for_method_calls,
+    reason = "the method itself does not accept every lifetime"
+)]
 fn elements(der: &[u8]) -> Option<Vec<Vec<u8>>> {
     yasna::parse_der(der, |reader| {
-        reader.collect_sequence_of(yasna::BERReader::read_der)
+        reader.collect_sequence_of(|element| element.read_der())
     })
     .ok()
 }
