@@ -897,6 +897,7 @@ impl Scalar {
         for sum in &mut more.increments {
             sum.last = name(sum.last);
         }
+        sort(&mut more.increments);
         for sum in &mut more.folded {
             sum.last = name(sum.last);
         }
