@@ -1,10 +1,10 @@
 //! Scripted runs for one law: no site acts on a state older than it has confirmed.
 //!
-//! Sites drop the metadata of old changes, and then cannot tell those changes apart. In each run, a site removes a value
+//! Sites drop the metadata of old changes, and then cannot tell those changes apart. In most runs, a site removes a value
 //! of which it knows only a part. Exactly that part must go.
 
-use quipu_site::Disk as _;
 use quipu_site::Role::Voter;
+use quipu_site::{Disk as _, Durability};
 use quipu_store::Reply;
 
 use crate::cluster::Cluster;
@@ -12,6 +12,7 @@ use crate::faults::Fault;
 use crate::profile::{NEVER, Profile};
 use crate::run::ensure;
 use crate::scenarios::{SCRIPTED, expect, play};
+use crate::workloads::connection::{Connection, Submitted};
 
 const ONLY_WALS: Profile = Profile {
     snapshots: &[NEVER],
@@ -174,6 +175,40 @@ fn a_forgotten_site_returns_with_the_removal_of_a_duplicate() {
         cluster.heal();
         cluster.run(5000)?;
         expect(cluster, &[("INCRBY total 0", "0")])
+    });
+}
+
+/// After a crash, the home would run the request again, and publish its message a second time.
+#[test]
+fn a_home_publishes_nothing_for_a_request_that_it_can_still_lose() {
+    let profile = Profile {
+        durabilities: &[Durability::Synced],
+        ..ONLY_WALS
+    };
+    play(&profile, |cluster| {
+        for prefix in ["xs", "news"] {
+            cluster.call_and_commit(0, &format!("QUIPU.CONSISTENCY {prefix} STRONG"));
+        }
+        cluster.converge()?;
+        cluster.sync(0);
+        cluster.machines[0].stalled_until = cluster.now + 1000;
+
+        let now = cluster.clocks(1);
+        let lines = ["RPUSH xs:list 0001", "PUBLISH news 0001"];
+        let sent = Connection::default().send(cluster.site(1), now, &lines, &[]);
+        let Submitted::Forwarded(number) = sent else {
+            return Err("the commands are not forwarded".to_owned());
+        };
+        cluster.flush_request(1, number);
+        cluster.run(200)?;
+        let length = cluster.call(0, "LLEN xs:list");
+        assert_eq!(length, Reply::Integer(1), "the home has run the request");
+        assert!(cluster.clients.published.is_empty());
+
+        cluster.run_until_goal(|cluster| {
+            let is_published = cluster.clients.published.contains(&1);
+            ensure(is_published, || "nothing is published".to_owned())
+        })
     });
 }
 

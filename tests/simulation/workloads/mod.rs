@@ -10,7 +10,7 @@
 //! - `connection.rs`: a client's connection, which forwards commands as the server's does.
 
 mod batches;
-mod connection;
+pub(crate) mod connection;
 pub(crate) mod counts;
 pub(crate) mod failover;
 pub(crate) mod homes;

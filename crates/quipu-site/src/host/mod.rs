@@ -16,7 +16,7 @@
 //! site to the WAL needs both, so a runtime can commit or step only through the host, which keeps its replies and
 //! limits in line with the WAL.
 //!
-//! - `disk.rs`: the interface to the disk. `replies.rs`: the replies that wait for it.
+//! - `disk.rs`: the interface to the disk. `replies.rs`, `publications.rs`: the replies and messages that wait for it.
 //! - `barrier.rs`: `WAIT` and `WAITAOF`. `backpressure.rs`: the limits of unsynced changes.
 //! - `tick.rs`: the periodic work. `behind.rs`: the marker file of a WAL that lacks changes.
 //! - `space.rs`: the reserve of disk space. `intake.rs`: the messages that a site with a full disk accepts.
@@ -32,6 +32,7 @@ mod disk;
 mod intake;
 mod invariants;
 mod memory;
+mod publications;
 mod replies;
 mod settling;
 mod space;
@@ -65,6 +66,8 @@ pub struct Host<D, C> {
     site: Site,
     wal: D,
     held: Vec<HeldReply<C>>,
+    /// The published messages that wait, each with the end of the WAL after its request.
+    publications: VecDeque<(WalOffset, Effect)>,
     last_commit: MonotonicTime,
     /// The size of the frames that [`Host::record_write`] has appended since the latest commit or spill.
     sealed_bytes: usize,
@@ -127,6 +130,7 @@ impl<D: Disk, C> Host<D, C> {
             site,
             wal,
             held: Vec::new(),
+            publications: VecDeque::new(),
             last_commit: MonotonicTime::ZERO,
             sealed_bytes: 0,
             is_backlogged: false,
@@ -258,7 +262,13 @@ impl<D: Disk, C> Host<D, C> {
     /// Runs a task of this site's client that [can run here](Site::can_run_here), and returns its recorded reply. The
     /// runtime must [record the write](Self::record_write).
     pub fn run_task(&mut self, task: &crate::protocol::Task) -> Vec<u8> {
-        self.drive(|site, _, effects| site.run_task(task, effects))
+        // Nobody repeats this task, and its messages must precede those that its client publishes next.
+        let mut effects = Vec::new();
+        let reply = self.drive(|site, _, _| site.run_task(task, &mut effects));
+        for effect in effects {
+            self.handle_effect(effect);
+        }
+        reply
     }
 
     /// Runs the commands of the blocked clients whose keys have elements now.
@@ -347,7 +357,11 @@ impl<D: Disk, C> Host<D, C> {
         }
 
         for effect in effects.drain(..) {
-            self.handle_effect(effect);
+            if matches!(effect, Effect::Publish { .. }) {
+                self.publish_after_results(effect);
+            } else {
+                self.handle_effect(effect);
+            }
         }
         self.effects = effects;
         result

@@ -140,8 +140,9 @@ impl<D: Disk, C> Host<D, C> {
         }
     }
 
-    /// Releases the held replies whose changes are durable.
+    /// Releases the messages and the held replies whose changes are durable.
     pub(super) fn release_replies(&mut self) {
+        self.release_publications();
         if self.held.is_empty() {
             return;
         }

@@ -51,13 +51,7 @@ impl Holdback {
 
     /// Returns the WAL position up to which this site's own frames may be sent, and records if that withholds any.
     pub(super) fn sendable_offset(&mut self, wal: &dyn Wal) -> WalOffset {
-        let results = if self.has_unsynced_interim(wal) && !self.is_marked_behind {
-            wal.synced()
-        } else if self.has_unwritten_results(wal) {
-            wal.durable()
-        } else {
-            wal.end()
-        };
+        let results = self.results_offset(wal);
         let escrow = if self.has_unsynced_escrow(wal) {
             wal.synced()
         } else {
@@ -65,6 +59,17 @@ impl Holdback {
         };
         self.has_withheld |= results.min(escrow) < wal.end();
         results.min(escrow)
+    }
+
+    /// Returns the WAL position up to which results may leave this site.
+    pub(crate) fn results_offset(&self, wal: &dyn Wal) -> WalOffset {
+        if self.has_unsynced_interim(wal) && !self.is_marked_behind {
+            wal.synced()
+        } else if self.has_unwritten_results(wal) {
+            wal.durable()
+        } else {
+            wal.end()
+        }
     }
 
     pub(super) const fn take_withheld(&mut self) -> bool {
