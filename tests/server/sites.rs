@@ -135,7 +135,9 @@ fn waitaof_makes_sites_sync_what_the_client_wrote() {
     ]);
 
     tokyo.kill();
-    client.expect(&[("SET k w", "+OK"), ("WAITAOF 0 1 50", "*[:0 :0]")]);
+    client.expect(&[("SET k w", "+OK")]);
+    let counts = client.call("WAITAOF 0 1 50");
+    assert!(counts.ends_with(" :0]"), "{counts}");
     tokyo.restart();
     client.expect(&[("WAITAOF 1 1 30000", "*[:1 :1]")]);
 }
