@@ -14,7 +14,7 @@ use std::rc::Rc;
 
 use quipu_crdt::ReplicaId;
 use quipu_site::data_dir::{file_name, open};
-use quipu_site::{Disk as _, Durability};
+use quipu_site::{Disk as _, Durability, Wal as _};
 use quipu_store::{ChunkKeys, Cursor, EvictionOrder, Policy, Reply};
 
 use crate::cluster::Cluster;
@@ -373,14 +373,11 @@ fn measure(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result<Cos
     })?;
 
     settle(cluster, increments)?;
-    cluster.site(follower).request_snapshot();
-    cluster.run(2000)?;
-    if cluster.profile.uses_shared_log {
-        // A site is at rest once the engine has certainly synced, which takes two of these periods.
-        for _ in 0..2 {
-            cluster.inject(Fault::SkipMinutes, follower);
-            cluster.run(2000)?;
-        }
+    save_and_rest(cluster, follower)?;
+    // A segment that has become full since the snapshot began stays until the next one.
+    let wal = cluster.host(follower).wal();
+    if wal.space().is_some_and(|it| wal.begin() < it.last_segment) {
+        save_and_rest(cluster, follower)?;
     }
 
     let disk = cluster.machines[follower].disk.copy();
@@ -405,6 +402,20 @@ fn measure(cluster: &mut Cluster, increments: &mut Vec<Increment>) -> Result<Cos
         disk: disk.size_of(|name| name != open_segment),
         start: usize::try_from(allocations.bytes_total).expect("a 64-bit machine"),
     })
+}
+
+/// Lets a site save a snapshot, and drop the WAL that it covers.
+fn save_and_rest(cluster: &mut Cluster, at: usize) -> Result<(), String> {
+    cluster.site(at).request_snapshot();
+    cluster.run(2000)?;
+    if cluster.profile.uses_shared_log {
+        // A site is at rest once the engine has certainly synced, which takes two of these periods.
+        for _ in 0..2 {
+            cluster.inject(Fault::SkipMinutes, at);
+            cluster.run(2000)?;
+        }
+    }
+    Ok(())
 }
 
 /// Prints the costs, and checks that none has grown by more than a fifth, apart from the records of `starts`.
