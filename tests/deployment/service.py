@@ -59,10 +59,8 @@ def cluster(options: Namespace) -> None:
     # A rolling restart stops at the site with a bad file, which returns by itself once the file is right.
     tokyo.sh("echo 'logfile /var/log/quipu.log' >> /etc/quipu/quipu.conf")
     untouched = oslo.show("MainPID")
-    assert (
-        shell("for site in paris tokyo oslo; do ssh $site sudo systemctl restart quipu || break; done; echo $site")
-        == "tokyo\n"
-    )
+    [restart] = blocks("Restart the sites")
+    assert shell(restart + 'echo "stopped at $site"').endswith("stopped at tokyo\n")
     assert oslo.show("MainPID") == untouched
     load.check(["paris", "oslo"])
     shell("configure tokyo")

@@ -274,6 +274,14 @@ impl Server {
             source.users.len(),
             removed.len()
         ));
+        if !removed.is_empty() {
+            let names: Vec<_> = removed.iter().map(|name| name.as_str()).collect();
+            self.global.logger.warn(format!(
+                "{} lacks these users, so no site has them any more: {}",
+                source.name,
+                names.join(", ")
+            ));
+        }
         Ok(())
     }
 
