@@ -278,6 +278,20 @@ fn a_leftover_moved_does_not_let_a_backup_sell_units_again() {
 
 #[test]
 #[ignore = "slow: starts many processes"]
+fn a_restored_site_that_is_forced_to_be_the_home_removes_data() {
+    let (mut paris, mut tokyo) = backed_up_pair("");
+    tokyo.stop();
+    restore_by_hand(&mut paris);
+    paris.restart();
+
+    let mut client = paris.client();
+    assert!(client.call("DEL k").contains("quipu home SITE --force"));
+    client.expect(&[("QUIPU.HOME * paris FORCE", "+OK")]);
+    client.until("DEL k", |reply| reply == ":1");
+}
+
+#[test]
+#[ignore = "slow: starts many processes"]
 fn a_restored_site_removes_nothing_until_it_has_caught_up() {
     let (mut paris, mut tokyo) = backed_up_pair("");
     tokyo.client().expect(&[("SET k new", "+OK")]);

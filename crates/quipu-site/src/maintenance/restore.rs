@@ -94,6 +94,26 @@ mod tests {
     }
 
     #[test]
+    fn options_and_flags_decide_whether_a_call_keeps_the_data() {
+        let mut paris = TestSite::new("paris");
+        paris.add_member("tokyo");
+        paris.mark_restored();
+        paris.call("ZINCRBY key 1 incr");
+
+        for (line, is_refused) in [
+            ("ZADD key GT INCR 1 a", false),
+            ("ZADD key 1 incr 2 a", true),
+            ("EVAL #!lua\tflags=no-writes\nreturn 1 key", false),
+            ("EVAL return 1 key", true),
+        ] {
+            let args: Vec<_> = line.split(' ').map(|it| it.replace('\t', " ")).collect();
+            let args: Vec<_> = args.iter().map(String::as_bytes).collect();
+            let command = CommandSpec::find(&args).unwrap();
+            assert_eq!(paris.refuses_removal(command, &args[1..]), is_refused);
+        }
+    }
+
+    #[test]
     fn a_restored_site_without_other_members_refuses_nothing() {
         let mut paris = TestSite::new("paris");
         paris.mark_restored();

@@ -57,8 +57,7 @@ pub const DISK_FULL: &str = "MISCONF the disk is full except for its reserve, so
 
 /// The error reply of a [restored](crate::Site::mark_restored) site.
 pub const RESTORED: &str = "LOADING this site was restored or copied, so it removes and overwrites nothing until it \
-    has caught up with another member: wait for that, remove lost members with `quipu forget`, or restore it with \
-    --new-cluster";
+    has caught up with another member: if all are lost, run `quipu home SITE --force` here, and then `quipu forget`";
 
 /// The reason for which a command is refused at this site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -45,6 +45,20 @@ pub(super) fn has_passed(now: u64, args: Args<'_>, unit: Unit) -> bool {
     time.is_some_and(|time| i128::from(time) * i128::from(unit.millis) <= i128::from(limit))
 }
 
+/// Returns true for `ZADD` with `INCR`. Such a call ends with one score and one member.
+pub(super) fn has_incr(args: Args<'_>) -> bool {
+    let [_, options @ .., _, _] = args else {
+        return false;
+    };
+    let is_option = |word: &&&[u8]| {
+        ["nx", "xx", "gt", "lt", "ch", "incr"]
+            .iter()
+            .any(|it| is(word, it))
+    };
+    let mut options = options.iter().take_while(is_option);
+    options.any(|option| is(option, "incr"))
+}
+
 /// Returns true for `SET` with `GET`.
 pub(super) fn has_get(args: Args<'_>) -> bool {
     let mut rest = args.get(2..).unwrap_or_default();

@@ -256,7 +256,7 @@ const LISTS: &[(Spec, Handler)] = &[
 
 #[rustfmt::skip]
 const SORTED_SETS: &[(Spec, Handler)] = &[
-    (Spec::new("zadd", -4, GROW | FAST).key(1, UPDATES)
+    (Spec::new("zadd", -4, GROW | FAST).key(1, UPDATES).keeps_data_if(options::has_incr)
         .doc("key [NX|XX] [GT|LT] [CH] [INCR] (score member)...", "Writes scores"), OnKeys(zset::zadd)),
     (Spec::new("zincrby", 4, GROW | QUICK).key(1, MODIFIES).keeps_data().doc("key n member", "Adds to a score"), OnKeys(zset::zincrby)),
     (Spec::new("zrem", -3, WRITE | FAST).key(1, DELETES).doc("key member...", "Removes members"), OnKeys(zset::zrem)),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::flag;
 use super::key_spec::{DELETE, EXPOSES, INSPECTS, UPDATE};
 use super::spec::{CommandGroup, CommandSpec};
+use crate::database::Database;
 use crate::protocol::ErrorReply;
 use crate::store::Store;
 
@@ -75,6 +76,10 @@ impl CommandSpec {
     /// It looks for the keys in all databases, because a transaction can change its database.
     pub fn may_replace_data(&self, store: &Store, args: &[&[u8]]) -> bool {
         if !self.writes || self.check(args).is_err() || self.only_reads(args) {
+            return false;
+        }
+        // A script that declares `no-writes` needs no home. Any other could fail after its first writes.
+        if self.is_script() && !self.needs_home(store, Database::STORED, args) {
             return false;
         }
 
