@@ -6,6 +6,7 @@ COPY bench/programs bench/programs
 COPY crates crates
 COPY deploy deploy
 COPY fuzz fuzz
+COPY server server
 COPY tests tests
 COPY xtask xtask
 RUN cargo build --release --locked --package quipu --bin quipu

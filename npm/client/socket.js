@@ -1,4 +1,4 @@
-// The channels of a link on a WebSocket. `crates/quipu-server/src/http/protocol.md` describes the protocol.
+// The channels of a link on a WebSocket. `server/quipu-server/src/http/protocol.md` describes the protocol.
 import { RESPONSE_TIMEOUT_MS, SILENCE_TIMEOUT_MS, SILENT } from "./timeouts.js";
 
 /** @import { Receiver, Request, Transport } from "./link.js" */

@@ -1,5 +1,5 @@
 // The server's views of sets and hashes, which arrive once and are then patched.
-// `crates/quipu-server/src/http/protocol.md` describes them.
+// `server/quipu-server/src/http/protocol.md` describes them.
 import { jsonBytes } from "./bytes.js";
 
 /**

@@ -215,6 +215,21 @@ fn root() -> PathBuf {
         .unwrap()
 }
 
+/// Returns the directory of each crate of the product by its name, relative to the root.
+fn product_crates() -> BTreeMap<String, String> {
+    let mut crates = BTreeMap::new();
+    for parent in ["crates", "server"] {
+        for entry in std::fs::read_dir(root().join(parent)).unwrap() {
+            let entry = entry.unwrap();
+            if entry.path().is_dir() {
+                let name = entry.file_name().into_string().unwrap();
+                crates.insert(name.clone(), format!("{parent}/{name}"));
+            }
+        }
+    }
+    crates
+}
+
 /// Returns the output of a cargo command.
 fn cargo(args: &str) -> String {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
@@ -395,8 +410,7 @@ fn in_the_default_build_only_the_program_depends_on_both_course_and_server() {
 fn plain_cargo_test_covers_every_crate_of_the_product() {
     let tested = tree("--depth 0");
     let tested = package_names(&tested);
-    for entry in std::fs::read_dir(root().join("crates")).unwrap() {
-        let name = entry.unwrap().file_name().into_string().unwrap();
+    for name in product_crates().into_keys() {
         assert!(
             tested.contains(&*name) || tested.contains(&*format!("{name}-tests")),
             "add {name} to `default-members` in Cargo.toml"
@@ -417,9 +431,10 @@ fn assert_no_violations<'a>(
     packages: impl IntoIterator<Item = &'a str>,
     check: impl Fn(&str, &Crate) -> Vec<String>,
 ) {
+    let directories = product_crates();
     let mut lines = Vec::new();
     for package in packages {
-        let src = format!("crates/{package}/src");
+        let src = format!("{}/src", directories[package]);
         let code = Crate::read(&root().join(&src));
         for violation in check(package, &code) {
             lines.push(format!("{src}/{violation}"));

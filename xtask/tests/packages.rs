@@ -116,7 +116,7 @@ fn every_published_package_is_complete() {
         for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
             if read(&directory.join(licence)) != read(&root.join(licence)) {
                 found.push(format!(
-                    "{licence} is missing: ln -s ../../{licence} crates/{name}/"
+                    "{licence} is missing: run `ln -s ../../{licence} .` in the crate's directory"
                 ));
             }
         }

@@ -1,6 +1,6 @@
 """Random Lua 5.1 programs in families. Each returns one string that shows its results exactly.
 
-The programs avoid the differences that crates/quipu-store/src/script/mod.rs lists.
+The programs avoid the differences that server/quipu-store/src/script/mod.rs lists.
 """
 
 import json

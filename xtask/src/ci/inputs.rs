@@ -21,7 +21,7 @@ use crate::command::run_quietly;
 use crate::tree;
 
 /// The paths that are inputs only of the steps that name them.
-const AREAS: [&str; 12] = [
+const AREAS: [&str; 13] = [
     ".github",
     "ARCHITECTURE.md",
     "CHANGELOG.md",
@@ -33,6 +33,7 @@ const AREAS: [&str; 12] = [
     "museum",
     "npm",
     "proofs",
+    "server/README.md",
     "web",
 ];
 
@@ -215,12 +216,12 @@ pub(super) mod tests {
         for (file, repeated, skipped) in [
             ("crates/quipu-crdt/src/lib.rs", "server-tests", "proofs"),
             (
-                "crates/quipu-store/src/lib.rs",
+                "server/quipu-store/src/lib.rs",
                 "server-tests",
                 "library-tests",
             ),
             (
-                "crates/quipu-server/src/lib.rs",
+                "server/quipu-server/src/lib.rs",
                 "server-tests",
                 "store-tests",
             ),

@@ -101,7 +101,7 @@ const NPM_TOOLS: &[Tool] = &[
 ];
 
 /// Every package of the workspace.
-const RUST: Inputs = Inputs::of(&[]).with(&["bench/programs", "crates", "tests"]);
+const RUST: Inputs = Inputs::of(&[]).with(&["bench/programs", "crates", "server", "tests"]);
 /// Everything but the manual.
 const CODE: Inputs = Inputs::of(&[]).with(&[
     "bench/programs",
@@ -109,6 +109,7 @@ const CODE: Inputs = Inputs::of(&[]).with(&[
     "museum",
     "npm",
     "proofs",
+    "server",
     "tests",
     "web",
 ]);
@@ -124,8 +125,8 @@ const SERVER: Inputs = Inputs::of(&["quipu"]).without(&[
 ]);
 /// The program, for steps that start no server.
 const HARNESS: Inputs = Inputs::of(&["quipu", "quipu-web"]).without(&[
-    "crates/quipu-admin",
-    "crates/quipu-server",
+    "server/quipu-admin",
+    "server/quipu-server",
     "crates/quipu/src/server",
     "tests/server",
 ]);
@@ -133,7 +134,7 @@ const HARNESS: Inputs = Inputs::of(&["quipu", "quipu-web"]).without(&[
 const COURSE: Inputs = HARNESS.with(&[
     "web",
     "npm/tests/watchdog.js",
-    "crates/quipu-admin/src/dashboard",
+    "server/quipu-admin/src/dashboard",
 ]);
 const DEPLOYMENT: Inputs = SERVER.with(&[
     "docs/server/deploy.md",

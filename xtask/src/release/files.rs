@@ -21,7 +21,7 @@ const DOCS: [&str; 16] = [
     "SECURITY.md",
     "bench/README.md",
     "crates/quipu-node/src/nodes/README.md",
-    "crates/quipu-server/src/http/protocol.md",
+    "server/quipu-server/src/http/protocol.md",
     "deploy",
     "docs",
     "examples/rust-node/README.md",

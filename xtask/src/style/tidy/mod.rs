@@ -78,7 +78,7 @@ fn is_text(path: &Path) -> bool {
 }
 
 /// Returns a violation for each crate whose crate-level documentation has no example. Checks the crates in `crates`,
-/// `xtask`, `bench`, `npm` and `tests`.
+/// `server`, `xtask`, `bench`, `npm` and `tests`.
 fn check_crate_docs(root: &Path) -> Result<Vec<String>> {
     let mut violations = Vec::new();
     let others = [
@@ -90,7 +90,10 @@ fn check_crate_docs(root: &Path) -> Result<Vec<String>> {
         "tests/testkit",
     ]
     .map(|name| root.join(name));
-    for directory in entries(&root.join("crates"))?.into_iter().chain(others) {
+    let mut directories = [entries(&root.join("crates"))?, entries(&root.join("server"))?].concat();
+    directories.retain(|path| path.is_dir());
+
+    for directory in directories.into_iter().chain(others) {
         let library = directory.join("src/lib.rs");
         let page = if library.exists() {
             library

@@ -10,7 +10,7 @@ const PAGE: &str = concat!(
 );
 
 /// The lines around the generated part of the page.
-const BEGIN: &str = "<!-- Generated from crates/quipu-server/src/settings/table.rs. -->\n";
+const BEGIN: &str = "<!-- Generated from server/quipu-server/src/settings/table.rs. -->\n";
 const END: &str = "\n<!-- End of the generated part. -->\n";
 
 /// Checks the manual's tables of settings. With `QUIPU_MANUAL=write`, it rewrites them instead.
