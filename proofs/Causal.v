@@ -20,7 +20,7 @@
     was read earlier or elsewhere ([reads], see [Convergence.v]).  The new dot is any of the replica's own that its state has not
     seen; the Rust code takes the number after the largest that was seen.
 
-    The Rust counterpart.  [crates/quipu-crdt/src/causal.rs], [context.rs], [dot_fun/].  A state here is both parts of [Causal<S>] in
+    The Rust counterpart.  [crates/quipu-crdt/src/causality/causal.rs], [context.rs], [dot_fun/].  A state here is both parts of [Causal<S>] in
     one function; [parts_determine_the_state] says that nothing is added.
 
     What is assumed.  A replica keeps its state.  What becomes of dots without that is the subject of [Crash.v].

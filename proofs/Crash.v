@@ -32,7 +32,7 @@
     happens without the rules.
 
     Rust: crates/quipu-node/src/nodes/replica.rs (records before replies), crates/quipu-node/src/gossip/ (messages),
-    crates/quipu-sim/src/disk.rs (effects wait for records), crates/quipu-crdt/src/replica_id.rs (incarnations).
+    crates/quipu-sim/src/disk.rs (effects wait for records), crates/quipu-crdt/src/causality/replica_id.rs (incarnations).
 
     Left out: torn and rotten records (the checksum's business), liveness (that anything is ever carried out or
     received). *)

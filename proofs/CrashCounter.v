@@ -1,6 +1,6 @@
 (** * The grow-only counter under crashes: no acknowledged increment is lost or doubled
 
-    The G-Counter (crates/quipu-crdt/src/g_counter.rs) in the machine of Crash.v, with both rules: order is meaning,
+    The G-Counter (crates/quipu-crdt/src/counters/g_counter.rs) in the machine of Crash.v, with both rules: order is meaning,
     and a node that may have lost anything comes back under a new incarnation.
 
     Proved, for every reachable world, under crashes, amnesia, restored and cloned disks and any network:

@@ -9,7 +9,7 @@
     And for any delivery, an enable that no known operation had seen keeps the enable-wins flag on ([unseen_enable_stays]).
     That replicas which know the same operations agree is [strong_eventual_consistency] of [Convergence.v].
 
-    The Rust counterpart.  [crates/quipu-crdt/src/ew_flag.rs], [dw_flag.rs], [rw_set.rs].
+    The Rust counterpart.  [crates/quipu-crdt/src/registers/ew_flag.rs], [dw_flag.rs], [rw_set.rs].
 
     What is assumed, what is left out: as in [Causal.v]. *)
 

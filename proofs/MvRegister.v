@@ -13,7 +13,7 @@
     clear this is the replica's own state; for a write over a read context it is the state that was read, which may be old, or be
     another replica's.
 
-    The Rust counterpart.  [crates/quipu-crdt/src/mv_register.rs].  A [ReadContext] there is the set of dots that were alive where
+    The Rust counterpart.  [crates/quipu-crdt/src/registers/mv_register.rs].  A [ReadContext] there is the set of dots that were alive where
     it was read.
 
     What is assumed.  As in [Causal.v]; and that a read context comes from a read: it holds the live dots of a state that some

@@ -11,7 +11,7 @@
     - the sketch: each register is the largest rank of the known elements that fall on it ([register_is_largest_rank]).
       So the estimate, a function of the registers, does not depend on who counted what, in which order, or how often.
 
-    The Rust counterpart.  [crates/quipu-crdt/src/lww_register.rs], [g_set.rs], [hyper_log_log/].
+    The Rust counterpart.  [crates/quipu-crdt/src/registers/lww_register.rs], [g_set.rs], [hyper_log_log/].
 
     What is assumed.  A clock gives a timestamp above that of the write its own register holds (as [HybridClock] does, which first
     observes the register's own); the hash of an element is a function of the element.

@@ -7,7 +7,7 @@
     The model.  Every step has a dot of its own, its payload is the step, up or down.  The value is the sum over the live dots:
     over any list that has each live dot once ([ds] below), for the state itself is a function.
 
-    The Rust counterpart.  [crates/quipu-crdt/src/resettable_counter.rs].  A step of 0 makes no dot, here as there.
+    The Rust counterpart.  [crates/quipu-crdt/src/counters/resettable_counter.rs].  A step of 0 makes no dot, here as there.
 
     What is assumed, what is left out: as in [Causal.v]; that equal neighbouring steps are kept in runs; limits of numbers. *)
 

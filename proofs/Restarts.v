@@ -17,7 +17,7 @@
     state may keep its incarnation: that is no step at all.  That deltas are sent at once is no restriction: the network need not
     deliver them.
 
-    The Rust counterpart.  [crates/quipu-crdt/src/replica_id.rs]; the restart in [crates/quipu-node/src/nodes/]. *)
+    The Rust counterpart.  [crates/quipu-crdt/src/causality/replica_id.rs]; the restart in [crates/quipu-node/src/nodes/]. *)
 
 From Coq Require Import List.
 From Quipu Require Import Lattice Convergence Causal OrSet.

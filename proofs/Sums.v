@@ -8,7 +8,7 @@
     A state is a function from dots, so a sum goes over a list of dots: any list that has each live dot
     that weighs something, and none twice.
 
-    The Rust counterpart.  [value] in [crates/quipu-crdt/src/resettable_counter.rs].
+    The Rust counterpart.  [value] in [crates/quipu-crdt/src/counters/resettable_counter.rs].
 
     What is assumed, what is left out: as in [Causal.v]; limits of numbers. *)
 

@@ -14,7 +14,7 @@
     late events.  [kept] is the window and the lateness together; [lateness < kept] since a window has a bucket.  An event is late if
     its bucket is more than [lateness] before the watermark that its replica knows; that decision is part of the operation.
 
-    The Rust counterpart.  [crates/quipu-crdt/src/windowed_counter.rs].  The watermark is no field there: it is the newest bucket that is
+    The Rust counterpart.  [crates/quipu-crdt/src/counters/windowed_counter.rs].  The watermark is no field there: it is the newest bucket that is
     not empty, which dropping never drops ([watermark_is_newest_bucket]).
 
     What is assumed.  As in [Convergence.v].  What is left out.  The bound on times to be believed; limits of numbers. *)

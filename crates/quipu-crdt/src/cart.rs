@@ -104,7 +104,7 @@ pub struct Cart<K> {
 pub struct Order<K> {
     #[cfg_attr(
         feature = "serde",
-        serde(deserialize_with = "crate::untrusted_vec::list")
+        serde(deserialize_with = "crate::encoding::untrusted_vec::list")
     )]
     lines: Vec<OrderLine<K>>,
     taken: CausalContext,
@@ -123,7 +123,7 @@ pub struct OrderLine<K> {
     /// The notes, in ascending order.
     #[cfg_attr(
         feature = "serde",
-        serde(deserialize_with = "crate::untrusted_vec::list")
+        serde(deserialize_with = "crate::encoding::untrusted_vec::list")
     )]
     pub notes: Vec<String>,
 }

@@ -114,24 +114,14 @@
 //! *Source* of the deltas: Almeida, Shoker and Baquero, *Delta State Replicated Data Types*, 2018.
 //!
 //! # Code map
-//! - `lattice.rs`: the trait that all types share. `node_name.rs`, `replica_id.rs`, `dot.rs`: names.
-//! - `slots.rs`: one value per replica, the base of `version_vector.rs`, `g_counter.rs` and `pn_counter.rs`.
-//! - `bounded_counter.rs`, `g_set.rs`, `lww_register.rs`, `windowed_counter.rs`, `amount_counter.rs`, `hyper_log_log/`:
-//!   types that join by maximum or union. `hlc.rs`: the hybrid logical clock. `amount/`: decimals.
-//! - `causal.rs`: live values under a causal context, and the writer that numbers changes. `context.rs`, `ranges.rs`:
-//!   sets of dots with gaps. `dot_fun/`, `dot_runs.rs`, `runs.rs`, `product.rs`: the stores of live values.
-//!   `version.rs`, `retire.rs`: synchronising by version, and replicas that never write again.
-//!   `composed.rs`: several states in one message, as tuples and as the structs of `lattice!`.
-//!   `causal/transaction.rs`: the delta and the rollback of a closure. `causal/summary.rs`: the hashes of a version.
-//!   `g_map.rs`: `BTreeMap` as a state.
-//! - `or_set.rs`, `rw_set.rs`, `mv_register.rs`, `ew_flag.rs`, `dw_flag.rs`, `resettable_counter.rs`: causal types.
-//!   `or_map.rs`, `nested.rs`, `pn_counter_map.rs`, `cart.rs`, `document.rs`: types made of other types.
-//! - `constructors.rs`, `iter.rs`: `new` and `IntoIterator` for all types.
-//! - `text/`: `plain.rs` is the simplest correct implementation and the reference for the fast one. `order.rs` places a
-//!   run, `integrate.rs` applies remote changes, `tree.rs` finds runs by position, `replicas.rs` finds them by id,
-//!   `pending.rs` holds early changes, `history.rs` is undo and redo, `journal.rs` records the changed ids.
-//! - `encoding/`: the readable and the binary encoding. `wire.rs`: states as bytes with version and type. `legacy.rs`:
-//!   formats that only earlier releases write. `dynamic/`: decoding by kind, and values as JSON.
+//! Begin with `lattice.rs`, the trait that all types share, and `counters/g_counter.rs`, the simplest type. The `mod.rs` of
+//! each directory lists its files.
+//!
+//! - `counters/`, `sets/`, `registers/`, `maps/`, `cart/`, `document/`, `text/`: the data types, by family.
+//! - `causality/`: replica ids, dots, causal contexts, versions and clocks, on which the types are built.
+//! - `encoding/`: states as JSON and as bytes, including the public modules `wire` and `dynamic`.
+//! - `constructors.rs`, `iter.rs`, `overflow.rs`, `padded.rs`: `new`, `IntoIterator`, the overflow error and `Display` for all
+//!   types. `small_map/`: a sorted map for few entries.
 //! - `tests/laws` checks each type against its specification, its test vectors and, in `tests/oracle`, the definitions
 //!   proved in Coq. `tests/cases.rs` has tests of single types, such as `tests/traps.rs` against mistakes of other
 //!   libraries. `tests/growth` counts the documented costs.
@@ -142,105 +132,71 @@ extern crate alloc;
 #[cfg(feature = "replica")]
 extern crate std;
 
-mod amount;
-mod amount_counter;
-mod bounded_counter;
 mod cart;
-mod causal;
-mod composed;
+mod causality;
 mod constructors;
-mod context;
+mod counters;
 mod document;
-mod dot;
-mod dot_fun;
-mod dot_runs;
-mod dw_flag;
-#[cfg(feature = "dynamic")]
-pub mod dynamic;
 #[cfg(feature = "serde")]
 mod encoding;
-mod ew_flag;
-mod g_counter;
-mod g_map;
-mod g_set;
-mod hlc;
-mod hyper_log_log;
 mod iter;
 mod lattice;
-#[cfg(feature = "serde")]
-mod legacy;
-mod lww_register;
-mod mv_register;
-mod nested;
-mod node_name;
-mod or_map;
-mod or_set;
+mod maps;
 mod overflow;
 mod padded;
-mod pn_counter;
-mod pn_counter_map;
-mod product;
-mod ranges;
-mod replica_id;
-mod resettable_counter;
-mod retire;
-mod runs;
-mod rw_set;
-mod slots;
+mod registers;
+mod sets;
 mod small_map;
 pub mod text;
-#[cfg(feature = "serde")]
-mod untrusted_vec;
-mod version;
-mod version_vector;
-mod windowed_counter;
-#[cfg(feature = "wire")]
-pub mod wire;
 
-pub use amount::{Amount, AmountOverflow, NoWeight, ParseAmountError, Unit};
-pub use amount_counter::AmountCounter;
-pub use bounded_counter::{BoundedCounter, InsufficientRights, RightsError};
 pub use cart::{Cart, CartError, Order, OrderLine, Shipment};
-pub use causal::{Causal, DotStore, UnseenDot, Writer};
+pub use causality::causal::{Causal, DotStore, UnseenDot, Writer};
+pub use causality::context::CausalContext;
+pub use causality::dot::Dot;
+pub use causality::dot_fun::DotFun;
+pub use causality::hlc::{ClockError, CounterFull, Drift, Hlc, HybridClock};
+pub use causality::node_name::NodeName;
+pub use causality::replica_id::{ParseReplicaIdError, ReplicaId};
+pub use causality::retire::StillAlive;
 #[doc(hidden)]
-pub use composed::Composed;
-#[doc(hidden)]
-#[expect(deprecated, reason = "the macros use it to warn")]
-pub use composed::struct_encoded_by_position;
+pub use causality::version::Outline;
+pub use causality::version::{Version, Versioned};
+pub use causality::version_vector::VersionVector;
 pub use constructors::{
     CartState, DocumentState, DwFlagState, EwFlagState, MvRegisterState, OrMapState, OrSetState,
     ResettableCounterState, RwSetState,
 };
-pub use context::CausalContext;
+pub use counters::amount::{Amount, AmountOverflow, NoWeight, ParseAmountError, Unit};
+pub use counters::amount_counter::AmountCounter;
+pub use counters::bounded_counter::{BoundedCounter, InsufficientRights, RightsError};
+pub use counters::g_counter::GCounter;
+pub use counters::hyper_log_log::HyperLogLog;
+pub use counters::pn_counter::PnCounter;
+pub use counters::pn_counter_map::PnCounterMap;
+pub use counters::resettable_counter::ResettableCounter;
+pub use counters::windowed_counter::{AddError, Added, Forgotten, TooFarAhead, WindowedCounter};
 pub use document::{
     Document, DocumentError, DocumentView, Float, ItemId, Json, SetUntypedError, Step, ViewContent,
 };
-pub use dot::Dot;
-pub use dot_fun::DotFun;
-pub use dw_flag::DwFlag;
-pub use ew_flag::EwFlag;
-pub use g_counter::GCounter;
-pub use g_set::GSet;
-pub use hlc::{ClockError, CounterFull, Drift, Hlc, HybridClock};
-pub use hyper_log_log::HyperLogLog;
+#[cfg(feature = "dynamic")]
+pub use encoding::dynamic;
+#[cfg(feature = "wire")]
+pub use encoding::wire;
 pub use iter::Iter;
 pub use lattice::Lattice;
-pub use lww_register::LwwRegister;
-pub use mv_register::{MvRegister, ReadContext};
-pub use nested::{Nested, NestedError};
-pub use node_name::NodeName;
-pub use or_map::{Deletable, OrMap};
-pub use or_set::OrSet;
-pub use overflow::Overflow;
-pub use pn_counter::PnCounter;
-pub use pn_counter_map::PnCounterMap;
-pub use replica_id::{ParseReplicaIdError, ReplicaId};
-pub use resettable_counter::ResettableCounter;
-pub use retire::StillAlive;
-pub use rw_set::RwSet;
-pub use text::Text;
 #[doc(hidden)]
-pub use version::Outline;
-pub use version::{Version, Versioned};
-pub use version_vector::VersionVector;
-pub use windowed_counter::{AddError, Added, Forgotten, TooFarAhead, WindowedCounter};
+pub use maps::composed::Composed;
+#[doc(hidden)]
+#[expect(deprecated, reason = "the macros use it to warn")]
+pub use maps::composed::struct_encoded_by_position;
+pub use maps::nested::{Nested, NestedError};
+pub use maps::or_map::{Deletable, OrMap};
+pub use overflow::Overflow;
+pub use registers::dw_flag::DwFlag;
+pub use registers::ew_flag::EwFlag;
+pub use registers::lww_register::LwwRegister;
+pub use registers::mv_register::{MvRegister, ReadContext};
+pub use sets::g_set::GSet;
+pub use sets::or_set::OrSet;
+pub use sets::rw_set::RwSet;
+pub use text::Text;

@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use core::num::NonZeroU64;
 
 use super::goods::{Goods, Lot};
-use crate::dot_runs::Span;
+use crate::causality::dot_runs::Span;
 use crate::{CausalContext, Dot, NodeName, ReplicaId};
 
 /// The name of a node that never writes.

@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 
 use crate::CausalContext;
-use crate::dot_runs::{DotRuns, Span};
+use crate::causality::dot_runs::{DotRuns, Span};
 
 /// The units for each dot of a source that may account for the whole lot. No addition has this quantity.
 const UNLIMITED: u64 = 0;

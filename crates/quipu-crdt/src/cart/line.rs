@@ -38,7 +38,7 @@ struct Decrement {
     /// changes and the earlier ones of the same replicas. One more dot holds its offset: see `quantity.rs`.
     #[cfg_attr(
         feature = "serde",
-        serde(deserialize_with = "crate::untrusted_vec::list")
+        serde(deserialize_with = "crate::encoding::untrusted_vec::list")
     )]
     seen: Vec<Dot>,
 }

@@ -17,7 +17,7 @@ use hashbrown::HashMap;
 
 use super::node::{Assignment, Node};
 use super::{ItemId, Position};
-use crate::dot_fun::Change;
+use crate::causality::dot_fun::Change;
 use crate::{CausalContext, Dot, DotFun, Writer};
 
 pub(super) type ById<T> = HashMap<ItemId, T, FixedState>;

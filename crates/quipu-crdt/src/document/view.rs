@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::node::{Assignment, Node};
 use super::{Document, ItemId, Json};
-use crate::dot_runs::Span;
+use crate::causality::dot_runs::Span;
 
 /// A location in a [`Document`], borrowed from it. A conflict shows the value that [`Json::resolved`] prefers.
 ///

@@ -18,9 +18,9 @@ use super::node::{Assignment, Inner, Node};
 pub(crate) use super::position::wire::{Written, WrittenSegment};
 use super::records::Fields;
 use super::{Document, Position};
-use crate::legacy::Positions;
-use crate::or_map::wire::MapSeed;
-use crate::untrusted_vec::UntrustedVec;
+use crate::encoding::legacy::Positions;
+use crate::encoding::untrusted_vec::UntrustedVec;
+use crate::maps::or_map::wire::MapSeed;
 use crate::{CausalContext, DotFun, DotStore, Lattice, OrMap};
 
 /// The keys of an encoded node. `Is` holds the assignments and annotations. Empty parts are left out.

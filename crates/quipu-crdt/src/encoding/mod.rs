@@ -17,12 +17,21 @@
 //! | text | a map | bytes |
 //!
 //! Formats that do not describe themselves, such as postcard, always have the compact encoding.
+//!
+//! `wire/` turns states into bytes with their version and type, and `dynamic/` decodes those of any type. `legacy.rs` reads the
+//! formats that only earlier releases write.
 
 #[cfg(feature = "wire")]
 pub(crate) mod described;
+#[cfg(feature = "dynamic")]
+pub mod dynamic;
 mod key;
+pub(crate) mod legacy;
 pub(crate) mod number;
 mod scalar;
+pub(crate) mod untrusted_vec;
+#[cfg(feature = "wire")]
+pub mod wire;
 
 use core::fmt;
 

@@ -17,6 +17,11 @@
 //! *Source:* Weidner, Gentle and Kleppmann, *The Art of the Fugue: Minimizing Interleaving in Collaborative Text
 //! Editing*, 2023 (`FugueMax`). [`plain`] implements the paper's tree, and tests compare [`Text`] with it after every
 //! step.
+//!
+//! # Code map
+//! Read `plain.rs` first. In the fast implementation, `order.rs` places a run, `integrate.rs` applies remote changes, `tree.rs`
+//! finds runs by position, and `replicas.rs` finds them by id. `pending.rs` holds early changes, `history.rs` is undo and redo,
+//! and `journal.rs` records the changed ids.
 
 mod anchor;
 mod change;
@@ -49,7 +54,7 @@ use core::fmt;
 use core::ops::Range;
 
 #[cfg(feature = "serde")]
-pub use crate::legacy::anchor_without_before;
+pub use crate::encoding::legacy::anchor_without_before;
 pub use anchor::{Anchor, Bias};
 pub use history::{Direction, History, Reverted, Selection, Texts};
 /// The older name of [`OffsetUnit`].

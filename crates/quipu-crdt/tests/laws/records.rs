@@ -74,7 +74,7 @@ fn check_map<S: DotStore + Deletable + Debug, R, E: Debug>(
 
 #[test]
 fn every_deletable_type_is_checked() {
-    let types: Vec<&str> = include_str!("../../src/or_map/removal.rs")
+    let types: Vec<&str> = include_str!("../../src/maps/or_map/removal.rs")
         .lines()
         .filter_map(|line| {
             line.split_once(" Deletable for ")?

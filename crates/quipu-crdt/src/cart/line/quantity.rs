@@ -15,7 +15,7 @@ use core::num::NonZeroU64;
 
 use super::{Decrement, Line};
 use crate::cart::annotation::{Annotation, reserved};
-use crate::dot_runs::Span;
+use crate::causality::dot_runs::Span;
 use crate::{CausalContext, Dot, DotFun, Overflow, Writer};
 
 /// A decrement lists all writers of a line that has at most this many.
