@@ -1,6 +1,6 @@
 (** * The counter that never goes below zero, under crashes
 
-    The bounded counter (crates/quipu-crdt/src/counters/bounded_counter.rs, bounded_counter/row.rs): each replica has a row
+    The bounded counter (crates/quipu-crdt/src/counters/bounded_counter/mod.rs, bounded_counter/row.rs): each replica has a row
     that only it changes: what it created, what it consumed, what it gave to each other replica. A decrement or
     transfer needs as many rights as its replica holds, _as far as it knows_:  rights = created + got from others -
     consumed - given away.

@@ -2,9 +2,9 @@
 
     What is proved.  A causal state says of each dot (replica, counter) whether it was never seen, is alive with its payload, or
     was seen and removed.  Then
-    - these states are a join-semilattice, and the join is the rule of [causal.rs] on the two parts, context and store
+    - these states are a join-semilattice, and the join is the rule of [causal/] on the two parts, context and store
       ([join_follows_the_rule]);
-    - a part of a state that a receiver lacks, as [causal.rs] computes it, acts as the whole ([difference_is_enough]);
+    - a part of a state that a receiver lacks, as [causal/] computes it, acts as the whole ([difference_is_enough]);
     - dots are unique: no two operations ever make the same dot ([dots_are_unique]), since nobody knows a dot that its own replica
       does not ([new_dots_are_new_everywhere]); so no two states ever hold different payloads under one dot ([payloads_agree]), and
       the rule above is all that ever happens;
@@ -20,7 +20,7 @@
     was read earlier or elsewhere ([reads], see [Convergence.v]).  The new dot is any of the replica's own that its state has not
     seen; the Rust code takes the number after the largest that was seen.
 
-    The Rust counterpart.  [crates/quipu-crdt/src/causality/causal.rs], [context.rs], [dot_fun/].  A state here is both parts of [Causal<S>] in
+    The Rust counterpart.  [crates/quipu-crdt/src/causality/causal/mod.rs], [context.rs], [dot_fun/].  A state here is both parts of [Causal<S>] in
     one function; [parts_determine_the_state] says that nothing is added.
 
     What is assumed.  A replica keeps its state.  What becomes of dots without that is the subject of [Crash.v].

@@ -1,7 +1,7 @@
 (** * With incarnations, no two changes ever bear the same dot
 
     For every causal type: whoever numbers its changes by "one more than the largest number of mine that I have seen"
-    (crates/quipu-crdt/src/causality/causal.rs, [Writer::dot]). A type is asked only for [seen r s], the largest number of [r]'s
+    (crates/quipu-crdt/src/causality/causal/mod.rs, [Writer::dot]). A type is asked only for [seen r s], the largest number of [r]'s
     changes that the state [s] has seen, and for four things about it ([causal]): a join has seen what either side
     has; a change numbers only its own replica's; a part has seen no more than the whole. One change may make several
     dots or, as a removal, none.

@@ -1,7 +1,7 @@
 (** * The OR-Set under crashes: its dots stay unique
 
     A causal type in the machine of Crash.v, to which CrashDots.v applies: the observed-remove set
-    (crates/quipu-crdt/src/sets/or_set.rs), with a version vector as its causal context and whole states as deltas. What a
+    (crates/quipu-crdt/src/sets/or_set/mod.rs), with a version vector as its causal context and whole states as deltas. What a
     delta may leave out, and what the set shows in terms of its history, is proved of the network without crashes in
     OrSet.v; what that proof rests on, unique dots, is what incarnations give here.
 

@@ -14,7 +14,7 @@
     need no incarnations at all. [a_crash_loses_and_doubles_nothing], [a_crash_oversells_nothing]: what that means for
     the two counters.
 
-    It is what [inherit] (crates/quipu-crdt/src/counters/bounded_counter.rs) rests on: a node that knows that its disk is the
+    It is what [inherit] (crates/quipu-crdt/src/counters/bounded_counter/mod.rs) rests on: a node that knows that its disk is the
     newest starts under a new incarnation and goes on with the rows of its earlier lives, though it may have lost
     unsynced records.
 

@@ -14,7 +14,7 @@
 
     A delta may bring rows of others along, and a message may be any choice of rows ([whole] says which are allowed).
     Assumed: fresh incarnations, see Crash.v, and functional extensionality: states are functions. Rust:
-    crates/quipu-crdt/src/causality/slots.rs, bounded_counter/row.rs. *)
+    crates/quipu-crdt/src/causality/slots/mod.rs, bounded_counter/row.rs. *)
 
 From Coq Require Import List Arith Lia FunctionalExtensionality.
 From Quipu Require Import Crash CrashSafety.

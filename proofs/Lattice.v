@@ -16,7 +16,7 @@
     What is assumed.  Nothing but functional extensionality: two maps that agree at each key are one map.
 
     The Rust counterpart.  [crates/quipu-crdt/src/lattice.rs] (the trait [Lattice]; [a ⊑ b] here is [b.includes(&a)] there);
-    pairs are [product.rs], maps of maxima [slots.rs], sets [g_set.rs].
+    pairs are [product.rs], maps of maxima [slots/], sets [g_set.rs].
 
     What is left out.  Overflow: numbers have no limit here.  A Rust mutator that would pass a limit refuses, that is, it makes
     no operation at all. *)

@@ -14,7 +14,7 @@
     - so a removal resets: nothing that it had seen is alive under the key where it is known ([removal_resets]), and an update
       that no known operation had seen survives it, alone ([concurrent_update_survives]).
 
-    The Rust counterpart.  [crates/quipu-crdt/src/maps/or_map.rs] and [product.rs].  An update there may make several changes of the value;
+    The Rust counterpart.  [crates/quipu-crdt/src/maps/or_map/mod.rs] and [product.rs].  An update there may make several changes of the value;
     here these are several operations, whose deltas travel as a group.
 
     A write under one key over a read context that brings along what was read under others is one delta in the Rust code.  Here it is

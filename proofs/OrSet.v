@@ -13,7 +13,7 @@
     - With a gap, a removed element may show until the gap is filled ([gap_shows_removed_element], a counterexample: [add_wins] needs
       its premise).
 
-    The Rust counterpart.  [crates/quipu-crdt/src/sets/or_set.rs]; the payload under a dot is the element.
+    The Rust counterpart.  [crates/quipu-crdt/src/sets/or_set/mod.rs]; the payload under a dot is the element.
 
     What is assumed, what is left out: as in [Causal.v].  The index from elements to dots is not modelled. *)
 

@@ -9,7 +9,7 @@
     With [causal_twin_runs_in_the_model] every execution of these is an execution of the model, in which what is found under a key is
     the value that the model has there ([map_get_is_value_of]); and [OrMap.v] says which that is.
 
-    The Rust counterpart.  [crates/quipu-crdt/src/maps/or_map.rs]; the tests in [crates/quipu-crdt/tests/oracle] compare it with this twin. *)
+    The Rust counterpart.  [crates/quipu-crdt/src/maps/or_map/mod.rs]; the tests in [crates/quipu-crdt/tests/oracle] compare it with this twin. *)
 
 From Coq Require Import List NArith ZArith Bool FunctionalExtensionality.
 From Quipu Require Import Lattice Convergence Causal OrSet MvRegister ResettableCounter OrMap Refine RefineLists RefineCausal RefineTypes.

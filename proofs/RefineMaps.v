@@ -9,7 +9,7 @@
       it away, at whichever level, had seen ([twin_set_map_map_is_add_wins]).
     [..._refines]: every change of the twin is the change of the model.
 
-    The Rust counterpart.  [crates/quipu-crdt/src/maps/or_map.rs]; the tests in [crates/quipu-crdt/tests/oracle].
+    The Rust counterpart.  [crates/quipu-crdt/src/maps/or_map/mod.rs]; the tests in [crates/quipu-crdt/tests/oracle].
 
     A write under one key over a read context that brings along what was read under another is one delta in the Rust code and in the
     twin.  It is the group of two changes of the model, as [write_over_other_keys_is_a_group] says; so executions with such writes

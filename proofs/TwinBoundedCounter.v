@@ -2,7 +2,7 @@
 
     Each replica has a row that only it changes: what it created, what it consumed, what it gave to each other replica.
     What it holds of rights is what is left of that with what others gave to it; whoever takes or gives must hold enough.
-    See [TwinLists.v] for what a twin is. Rust: [bounded_counter.rs], [bounded_counter/row.rs] in [crates/quipu-crdt/src].
+    See [TwinLists.v] for what a twin is. Rust: [bounded_counter/], [bounded_counter/row.rs] in [crates/quipu-crdt/src].
 
     The delta of a change is the replica's row and, while some row in it is overdrawn as far as the delta knows, the row of
     whoever gave it most. A refused change has no delta. *)

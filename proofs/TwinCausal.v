@@ -4,7 +4,7 @@
     A dot that was seen and is not alive has been removed. See [TwinLists.v] for what a twin is.
 
     A mutator returns the delta, a state itself, whose context holds exactly the dots made and removed; the new state is
-    the old one joined with it. Rust: [context.rs], [causal.rs], [dot_fun/], [or_set.rs] in [crates/quipu-crdt/src]. *)
+    the old one joined with it. Rust: [context.rs], [causal/], [dot_fun/], [or_set/] in [crates/quipu-crdt/src]. *)
 
 From Coq Require Import NArith List Bool.
 From Quipu Require Import TwinLists.

@@ -1,7 +1,7 @@
 (** * Executable twin of the map of causal values
 
     A map from keys to dot stores is a dot store itself; all share the one context outside. A key is in the map while its
-    value has a live dot. Removing a key removes the dots of its value that are alive here. Rust: [or_map.rs] in
+    value has a live dot. Removing a key removes the dots of its value that are alive here. Rust: [or_map/] in
     [crates/quipu-crdt/src].
 
     Every store is a list, empty if nothing is alive in it. So a map of stores needs to know two things of them: how they

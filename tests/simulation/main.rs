@@ -13,7 +13,7 @@
 //!
 //! - `class.rs`, `failover.rs`: the tests, for a fixed and for an elected home. Each is a list of profiles.
 //! - `sharding.rs`: the tests with several ranges, which move between servers.
-//! - `scenarios.rs`: scripted runs with an exact outcome. `ageing.rs`: the costs of an old cluster.
+//! - `scenarios.rs`: scripted runs with an exact outcome. `ageing/`: the costs of an old cluster.
 //! - `catch_up.rs`: snapshots over links that fail.
 //! - `resources.rs`: the limits of memory and disk space.
 //! - `departures.rs`: sites that leave, and lost stock.

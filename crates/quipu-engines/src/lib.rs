@@ -33,7 +33,7 @@
 //! ```
 //!
 //! # Code map
-//! - `engine.rs`: selects an engine by URL. `memory.rs`, `postgres.rs`, `redis.rs`, `etcd.rs`, `nats.rs`: the engines.
+//! - `engine.rs`: selects an engine by URL. `memory.rs`, `postgres.rs`, `redis.rs`, `etcd/`, `nats.rs`: the engines.
 //! - `deadline.rs`: timeouts. `failure.rs`: the messages of client errors. `sessions.rs`: the connection pool.
 //!   `codec.rs`: values as JSON text.
 //! - `mechanism.rs`, `counter.rs`, `lease.rs`, `backoff.rs`: one counter, by every mechanism.

@@ -22,8 +22,8 @@
 //! - `lesson.rs`: [`measure`] runs a topic's `lesson.rs`.
 //! - `lab.rs`, `stats.rs`: [`Lab`] measures a [`Rate`] over many seeds.
 //! - `report.rs`: [`Report`] and its parts. [`plain`] writes it for a terminal, [`site`] as web pages.
-//! - `grade.rs`, `grade/`: the grader of a task, in the browser and in the terminal.
-//! - `task.rs`, `task/`: the tasks of the course, their texts, programs and runtimes.
+//! - `grade/`: the grader of a task, in the browser and in the terminal.
+//! - `task/`: the tasks of the course, their texts, programs and runtimes.
 //! - `toys/`: the small nodes that lessons test where no built-in node has the mistake.
 
 pub mod grade;

@@ -38,7 +38,7 @@
 //! disk of `memory_disk.rs`.
 //! - `replica.rs`, `options.rs`, `watcher.rs`: the public API. `state.rs`, `error.rs`, `limits.rs`: its vocabulary.
 //! - `commit.rs`: the locks, and the group commit. `draft.rs`: the copy of the state on which an update runs.
-//! - `gossip.rs`: the protocol and its receipts. `message.rs`: its format. `delta_log.rs`: the recent deltas.
+//! - `gossip/`: the protocol and its receipts. `message.rs`: its format. `delta_log.rs`: the recent deltas.
 //! - `catch_up.rs`: a large state in pieces. `turn.rs`: the choice of the one peer that sends them.
 //! - `exchange.rs`: the calling and the answering side. `transfer.rs`: messages in packets of a limited size.
 //! - `storage.rs`: the order of writes, and the choice of the ID. `log.rs`: the format of the file.

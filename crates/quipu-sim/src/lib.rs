@@ -62,14 +62,14 @@
 //! ```
 //!
 //! # Code map
-//! - `world.rs`: [`Sim`], the runtime. Send requests, let time pass, inject a [`Fault`], read the trace.
+//! - `world/`: [`Sim`], the runtime. Send requests, let time pass, inject a [`Fault`], read the trace.
 //!   `world/scheduler.rs` holds timers and deadlines, `world/machine.rs` the state of one node.
 //! - `network.rs`: [`Network`], with latency, loss, duplication, reordering, partitions and message counts. It has no
 //!   clock of its own, so the runtime for child processes uses it too. `inbox.rs`: the queue of one destination.
 //!   `latency.rs`: distributions.
 //! - `faults.rs`: faults as values; [`Partition`] selects the links to cut. `disk.rs`: the records that survive a
 //!   crash. `placed.rs`: [`PlacedFault`], which strikes at one message.
-//! - `services.rs`: [`Services`], the four key-value services; [`SeqKvModel`] selects how old the answers of `seq-kv`
+//! - `services/`: [`Services`], the four key-value services; [`SeqKvModel`] selects how old the answers of `seq-kv`
 //!   may be. `services/versions.rs` models Maelstrom's store, `services/adversary.rs` gives the least helpful answer
 //!   that sequential consistency allows, and `services/replicas.rs` is `lww-kv`.
 //! - `trace.rs`: the events of a run, for reports and diagrams. `message.rs`: the content of messages. `endpoint.rs`:

@@ -28,7 +28,7 @@
 //!   and `watch.rs` counts the messages.
 //! - `sweep/`: the measurements of the report, one file per section. `law/`: the cost model, which predicts
 //!   them.
-//! - `report/`, `plot.rs`, `table.rs`: the report as HTML, Markdown, CSV and SVG. `advise/`: `quipu compare advise`.
+//! - `report/`, `plot/`, `table.rs`: the report as HTML, Markdown, CSV and SVG. `advise/`: `quipu compare advise`.
 //!
 //! # Limits
 //! Nodes use no CPU time, so the results show waiting for messages, disks and other users. The leader never changes.

@@ -17,7 +17,7 @@
 //! # Code map
 //! - `commands/`: one file per subcommand. `test_flags.rs`, `node_flags.rs`, `server_flags.rs`: shared flags.
 //! - `course/`: the projects of `quipu new`, and their build and verdict in `quipu check`.
-//! - `server.rs`, `server/`: everything that needs the default feature `server`. `without_server.rs` replaces them in a
+//! - `server/`: everything that needs the default feature `server`. `without_server.rs` replaces them in a
 //!   build without it.
 //! - `exit.rs`: exit codes. `interrupt.rs`: Ctrl-C. `terminal.rs`: colour and progress. `browser.rs`: opens pages.
 //!   `version.rs`: the text of `--version`. `record_directory.rs`: the place of a durable node's records.

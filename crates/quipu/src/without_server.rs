@@ -1,4 +1,4 @@
-//! Stand-ins for the items of `server.rs`, in a build without the feature `server`. Each use of the server is a usage
+//! Stand-ins for the items of `server/`, in a build without the feature `server`. Each use of the server is a usage
 //! error that names the command that installs it.
 
 use std::ffi::OsString;

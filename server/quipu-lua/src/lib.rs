@@ -47,11 +47,11 @@
 //! Tables can be [read-only](Table::set_readonly), so that programs cannot change them.
 //!
 //! # Code map
-//! - `lexer.rs`, `parser.rs`, `ast.rs`: source to syntax tree. `syntax_error.rs`: their errors.
-//! - `compiler.rs`, `code.rs`: syntax tree to bytecode.
-//! - `machine.rs`, `machine/`, `thread.rs`: its execution. `machine/fast.rs` is the inner loop.
+//! - `lexer.rs`, `parser/`, `ast.rs`: source to syntax tree. `syntax_error.rs`: their errors.
+//! - `compiler/`, `code.rs`: syntax tree to bytecode.
+//! - `machine/`, `thread.rs`: its execution. `machine/fast.rs` is the inner loop.
 //! - `native.rs`: native functions. `job.rs`: those that pause.
-//! - `value.rs`, `text.rs`, `table.rs`, `table/`, `number.rs`: values. `memory.rs`: limits, and the cycle collector.
+//! - `value.rs`, `text.rs`, `table/`, `number.rs`: values. `memory.rs`: limits, and the cycle collector.
 //! - `library/`: one file for each library. `library/prelude.lua`: the library functions that are written in Lua.
 //!
 //! # Alternatives

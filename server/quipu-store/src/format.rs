@@ -1,7 +1,7 @@
 //! The format versions of frames and snapshots.
 //!
 //! A feature of a format after [`OLDEST_WRITTEN`] has a constant here, and is used only once the store has that format.
-//! `store/legacy.rs` describes the formats that are only read.
+//! `store/legacy/` describes the formats that are only read.
 //!
 //! Sites report their formats over links, and not in the replicated member list, because an earlier release would
 //! mistake such an entry for a site.

@@ -61,17 +61,17 @@
 //! - `types/`: the state of each data type, and its changes. `frame/`: the encoding of changes.
 //! - `keyspace/`: all keys, and what changes do to them.
 //! - `store/`: [`Store`], which creates and applies changes. Three of its parts are kept with their features:
-//!   `draft/state/`, `script/state/` and `replay/state.rs`. `store/legacy.rs` reads the formats of earlier releases.
+//!   `draft/state/`, `script/state/` and `replay/state.rs`. `store/legacy/` reads the formats of earlier releases.
 //! - `revisions.rs`: users and function libraries, which all ranges of a server share.
 //! - `types/*/writes.rs`, `types/*/commands.rs`: each type's commands. `generic/`: those for any type.
 //! - `command/`: the table of commands. `blocking.rs`: blocked clients. `script/`: scripts in Lua.
 //! - `execute.rs`: the entry point for commands. `replay/`: applying the commands that a Redis replicates.
-//! - `digest.rs`: comparing a key between sites. `once.rs`: running a transaction that has an id.
+//! - `digest.rs`: comparing a key between sites. `once/`: running a transaction that has an id.
 //! - `draft/`: the speculative store in which the leader of an elected home runs commands.
 //! - `strong_reads.rs`: the reads of strong keys that need no entry in that leader's log.
 //!
-//! `tests/integration/concurrent.rs` has the result of every documented pair of concurrent commands.
-//! `store/tests.rs` checks random executions of three sites against a specification of counters.
+//! `tests/integration/concurrent/` has the result of every documented pair of concurrent commands.
+//! `store/tests/` checks random executions of three sites against a specification of counters.
 
 mod blocking;
 mod buffer;

@@ -1,5 +1,5 @@
 //! The open data directory of a process. The server's code recovers and writes its files. This file stands in for the
-//! threads of the server's `storage/disk.rs`.
+//! threads of the server's `storage/disk/`.
 //!
 //! A frame is *appended* in memory, handed over by the host, *written* to the operating system, and *synced*. A kill
 //! loses what is not written, and a power cut may lose what is not synced.

@@ -32,3 +32,30 @@ pub(crate) fn test(root: &Path, commit: &str) -> Result<String> {
         .env(WRAPPER.0, WRAPPER.1))?;
     Ok("a test detects every mutant".to_owned())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tree;
+
+    /// `cargo mutants` ignores a pattern that matches nothing, so a moved file would silently leave its list.
+    #[test]
+    fn the_settings_name_existing_files() {
+        let root = crate::root();
+        let settings = fs::read_to_string(root.join(".cargo/mutants.toml")).unwrap();
+        let sources = tree::files(&root, "crates").unwrap();
+
+        let globs = settings.split('"').filter(|it| it.starts_with("crates/"));
+        for glob in globs {
+            let fixed_part = glob.split('*').next().unwrap();
+            assert!(root.join(fixed_part).exists(), "{glob}");
+        }
+
+        for line in settings.lines().map(str::trim) {
+            if let Some((stem, _)) = line.trim_start_matches('\'').split_once(r"\.rs:") {
+                let file = format!("{stem}.rs");
+                assert!(sources.iter().any(|it| it.ends_with(&file)), "{line}");
+            }
+        }
+    }
+}

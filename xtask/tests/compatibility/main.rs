@@ -14,7 +14,7 @@
 //! - `compare.rs`: the rules. `aliases.rs`: renamed types.
 //! - `releases.rs`: the files in `released`, which hold the differences between releases.
 //! - `rust.rs`, `bounds.rs`: the public items of the crates.
-//! - `npm.rs`: the entry points and classes of the npm package.
+//! - `npm/`: the entry points and classes of the npm package.
 //! - The example `offers` of the crate `quipu`, in `tests/offers`: commands, flags and settings.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]

@@ -8,7 +8,7 @@
 //! | c777c60 | self-describing binary formats list live dots as replicas with their entries: see [`DotOrRow`] |
 //!
 //! The *position* of a list item in a document is a path of *segments*, each with a run and its *rank* among the
-//! neighbouring runs. `document/position.rs` describes them.
+//! neighbouring runs. `document/position/` describes them.
 //!
 //! A reader must tell the formats apart by the bytes themselves, because postcard has no field names, and users may
 //! store a state without the header of `wire::encode`.

@@ -19,8 +19,8 @@
 //! step.
 //!
 //! # Code map
-//! Read `plain.rs` first. In the fast implementation, `order.rs` places a run, `integrate.rs` applies remote changes, `tree.rs`
-//! finds runs by position, and `replicas.rs` finds them by id. `pending.rs` holds early changes, `history.rs` is undo and redo,
+//! Read `plain.rs` first. In the fast implementation, `order.rs` places a run, `integrate.rs` applies remote changes, `tree/`
+//! finds runs by position, and `replicas.rs` finds them by id. `pending/` holds early changes, `history/` is undo and redo,
 //! and `journal.rs` records the changed ids.
 
 mod anchor;

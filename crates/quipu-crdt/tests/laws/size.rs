@@ -32,7 +32,7 @@ enum Size {
 fn expected(name: &str, has_removals: bool) -> Size {
     match (name, has_removals) {
         ("resettable_counter" | "map_of_counters" | "map_of_pairs", false) => {
-            Size::History("resettable_counter.rs")
+            Size::History("counters/resettable_counter.rs")
         }
         _ => Size::Flat,
     }
@@ -203,7 +203,7 @@ fn no_type_is_missing() {
 #[ignore = "slow: many edits"]
 fn a_cart_keeps_only_the_history_of_its_lines() {
     let check = check_cycle::<CartState<String>>;
-    check("", "add 1 1, add 2 1", Size::History("cart.rs"));
+    check("", "add 1 1, add 2 1", Size::History("cart/mod.rs"));
     check(
         "",
         "set 1 2, note 1 ada, set 1 3, decrement 1 1",
@@ -240,7 +240,7 @@ fn a_document_keeps_only_the_history_of_its_counters() {
     check(
         counters,
         "increment a 1, increment b 1",
-        Size::History("document.rs"),
+        Size::History("document/mod.rs"),
     );
 
     for cycle in [

@@ -2,7 +2,7 @@
 //!
 //! Each workload has a file of its own with everything about it: the mix of operations, the request and the expected
 //! reply of each, and the checks. It implements `Rules`. `verdict.rs` has the verdict on a whole history, and
-//! `goals.rs` the goals of the challenges.
+//! `goals/` the goals of the challenges.
 //!
 //! A checker reports failures by *kind*: a short constant text, such as `an acknowledged add is lost`. Exploration
 //! counts runs by kind, and shrinking preserves the kind. A read *shows* the values that it returns.

@@ -1,10 +1,10 @@
 //! The path of a client's command, in order:
 //!
-//! 1. `listen.rs` accepts the connection, and `connection.rs` reads it.
-//! 2. `pipeline.rs` parses the command. `session.rs`, `transaction.rs` and `subscriptions.rs` have the client's state.
+//! 1. `listen.rs` accepts the connection, and `connection/` reads it.
+//! 2. `pipeline.rs` parses the command. `session/`, `transaction.rs` and `subscriptions.rs` have the client's state.
 //! 3. `fan_out.rs` chooses its shards. `admission.rs` may refuse it (`error.rs`) or delay it.
 //! 4. `session/dispatch.rs` runs it: in the store, at the home, as a script, or as one of the `commands/`.
-//! 5. `connection.rs` waits if the command blocks (`wait_for.rs`), and sends the reply. `export.rs` makes RDB files.
+//! 5. `connection/` waits if the command blocks (`wait_for.rs`), and sends the reply. `export.rs` makes RDB files.
 //!
 //! The commands of HTTP clients begin in `proxy/`, which finds their servers, and in `in_memory.rs`.
 //! `loading.rs` answers clients while the server reads its data directory. `token.rs` has session tokens.

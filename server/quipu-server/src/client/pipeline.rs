@@ -1,6 +1,6 @@
 //! Parses and executes the commands in a client's input, until one has to wait.
 //!
-//! This code never awaits. It returns a [`Stop`], and `connection.rs` does the waiting.
+//! This code never awaits. It returns a [`Stop`], and `connection/` does the waiting.
 
 use quipu_site::forwarding::Lookahead;
 use quipu_store::{Output, PREFETCHED, Script};

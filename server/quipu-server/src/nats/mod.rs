@@ -1,7 +1,7 @@
 //! NATS JetStream as the engine of the shared log.
 //!
 //! - `engine.rs` executes the site's requests. `bucket.rs` holds the snapshot, and `object.rs` reads its parts.
-//! - `request.rs` builds the requests to JetStream, and `api.rs` repeats them during elections.
+//! - `request/` builds the requests to JetStream, and `api.rs` repeats them during elections.
 //! - `reader.rs` reads a stream, usually through `consumer.rs`.
 //! - `connection.rs` moves between the nodes of a cluster, and `login.rs` authenticates.
 //! - `provision.rs` creates the stream, `limits.rs` limits its size, and `risks.rs` checks its settings.

@@ -1,7 +1,7 @@
 //! The data directory: the write-ahead log (WAL) and snapshots on disk.
 //!
 //! - `wal.rs`: the main thread's side of the WAL.
-//! - `disk.rs`: the thread that writes the WAL. `disk/compactor.rs`: the thread for snapshots and cleanup.
+//! - `disk/`: the thread that writes the WAL. `disk/compactor.rs`: the thread for snapshots and cleanup.
 //! - `recovery.rs`: opening a directory. `start_flags.rs`: the flags of its latest start.
 //! - `files.rs`: the real file system.
 //! - `watermark.rs`: the position of the latest sync, which reveals a truncated WAL.

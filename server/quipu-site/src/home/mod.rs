@@ -21,7 +21,7 @@
 //!
 //! [`Homes`] connects these parts:
 //!
-//! - `routing.rs`: where a command runs. `readiness.rs`: whether this site may decide, and moves of homes.
+//! - `routing.rs`: where a command runs. `readiness/`: whether this site may decide, and moves of homes.
 //! - `requests.rs`: this site's requests. `orphans.rs`: those of earlier runs. `inbox.rs`: those of other sites.
 //! - `executor.rs`: runs a task. `watch.rs`: compares watched keys. `scripts.rs`: scripts by hash.
 //! - `previews.rs`: keeps the replies of reads out of the results. `script_reads.rs`: reads for tracking clients.

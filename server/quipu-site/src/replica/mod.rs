@@ -6,7 +6,7 @@
 //! - `time.rs`: the site's clock, and its effects on the store. `configured_modes.rs`: the modes of its settings.
 //! - `crash_loop.rs`: a site that starts too often. `admission.rs`: one that was forgotten too long ago.
 //! - `foreign_peers.rs`: listed peers that belong to another cluster.
-//! - `legacy.rs`: the upgrade from the formats before 9. `legacy/unlink_search.rs`: the frames that a stuck `UNLINK` needs.
+//! - `legacy/`: the upgrade from the formats before 9. `legacy/unlink_search.rs`: the frames that a stuck `UNLINK` needs.
 //!
 //! A *flush* is a frame with a `FLUSHALL`. A flush or an `UNLINK` of release 0.1.7 is *stuck* in the causal buffer if it
 //! needs earlier frames that the store no longer keeps in memory.

@@ -6,7 +6,7 @@
 //!
 //! - `receive.rs`: transfers from peers. `stall.rs`: their timeouts.
 //! - `unload.rs`: making room in memory, and returning to the site's own data.
-//! - `install.rs`: replacing the store. `rejoin.rs`: the decision to merge instead.
+//! - `install.rs`: replacing the store. `rejoin/`: the decision to merge instead.
 
 mod install;
 mod receive;

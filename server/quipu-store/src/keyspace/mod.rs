@@ -4,11 +4,11 @@
 //! is *alive* if it has a value, *hidden* if it is alive but has expired, and *visible* if it is alive and not hidden.
 //!
 //! - `entry.rs`: the compact encodings of a key. `object.rs`: the general encoding. `content.rs`: reading either.
-//! - `packed.rs`: compact keys in a snapshot. `prefetch.rs`: loading the next keys into the CPU cache.
+//! - `packed/`: compact keys in a snapshot. `prefetch.rs`: loading the next keys into the CPU cache.
 //! - `expired.rs`: expired values in a key that also has newer ones. `large_maps.rs`: removing a large hash or sorted set.
 //! - `fields.rs`: the keys whose hashes have fields with expiries. `ids.rs`: the keys that remember ids.
 //! - `contested.rs`: the ids of transactions that several sites have run.
-//! - `compact.rs`: the fast paths of compact keys. `increments.rs`: those of counters, and pending increments.
+//! - `compact/`: the fast paths of compact keys. `increments.rs`: those of counters, and pending increments.
 //! - `edited.rs`: the strings with logged edits. `hlls.rs`: the HLLs that need a fold.
 //! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must copy again.
 //! - `invariants.rs`: the check of the counts and indexes.

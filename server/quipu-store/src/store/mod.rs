@@ -14,7 +14,7 @@
 //! - `elected_share.rs`, `parking.rs`: the owners of the units of stocks that belong to no data directory.
 //! - `split.rs`: the keys as a split divides them among ranges.
 //! - `former_members.rs`: the sites that may return. `predecessors.rs`: those whose names are in use again.
-//! - `legacy.rs`: the data of earlier releases. `invariants.rs`: the check of the whole store.
+//! - `legacy/`: the data of earlier releases. `invariants.rs`: the check of the whole store.
 //!
 //! The components:
 //!
@@ -27,7 +27,7 @@
 //! - `watches.rs`, `tracking.rs`: the keys whose changes clients must learn. `events.rs`: keyspace events.
 //! - `answers.rs`, `fences.rs`, `peers.rs`: results of requests, fencing tokens, and the linked sites.
 //! - `modes.rs`: the consistency mode of each key. `site_names.rs`: the names of sites that frames abbreviate.
-//! - `races.rs`: concurrent writes whose replies contradict each other.
+//! - `races/`: concurrent writes whose replies contradict each other.
 //! - `updates.rs`: the writes of `SET XX`, which a concurrent removal must remove too.
 //! - `batch_errors.rs`: the errors of a batch of commands from an HTTP client.
 //! - `transaction.rs`: the running transaction, if it has an id.

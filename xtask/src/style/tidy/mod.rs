@@ -90,7 +90,11 @@ fn check_crate_docs(root: &Path) -> Result<Vec<String>> {
         "tests/testkit",
     ]
     .map(|name| root.join(name));
-    let mut directories = [entries(&root.join("crates"))?, entries(&root.join("server"))?].concat();
+    let mut directories = [
+        entries(&root.join("crates"))?,
+        entries(&root.join("server"))?,
+    ]
+    .concat();
     directories.retain(|path| path.is_dir());
 
     for directory in directories.into_iter().chain(others) {

@@ -3,7 +3,7 @@
 //! A saved text opens without its history. The digest shows that the bytes are those that were saved. The
 //! visible text is one of the columns. Everything else is read when it is first needed, with all checks.
 //!
-//! The *full encoding* is that of `full.rs`. It consists of *columns*, each a sequence of bytes of one kind. The
+//! The *full encoding* is that of `full/`. It consists of *columns*, each a sequence of bytes of one kind. The
 //! *history* is the ids, origins and deletions of the characters. *Pending* changes wait for missing ones.
 //!
 //! ```text

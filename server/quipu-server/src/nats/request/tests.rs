@@ -207,7 +207,7 @@ impl Recorder {
 
 /// Returns the names of the variants of [`ApiRequest`]. It reads the source, so it cannot miss a new one.
 fn variants() -> BTreeSet<String> {
-    include_str!("../request.rs")
+    include_str!("mod.rs")
         .lines()
         .skip_while(|line| !line.contains("enum ApiRequest"))
         .take_while(|line| *line != "}")

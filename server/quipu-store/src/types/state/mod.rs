@@ -11,7 +11,7 @@
 //! - `recent.rs`: the latest deltas, for readers that follow a key.
 //! - `dispute.rs`: a *dispute* is two contents under one id, after two clients have written as the same replica. A
 //!   site resolves it by writing its whole state, as a *settlement*.
-//! - `writes.rs`: joins, copies and dumps. `commands.rs`: `QUIPU.STATE`. `commands/orders.rs`: its subcommands for carts.
+//! - `writes.rs`: joins, copies and dumps. `commands/`: `QUIPU.STATE`. `commands/orders.rs`: its subcommands for carts.
 
 pub(crate) mod commands;
 mod dispute;

@@ -23,7 +23,7 @@
 //!
 //! The elected home has a share too. It holds the units of the strong stocks, which sell nowhere else.
 //!
-//! `writes.rs` reads, sells and moves units. `writes/owners.rs` finds the owner of a share, and `writes/recovery.rs` moves
+//! `writes/` reads, sells and moves units. `writes/owners.rs` finds the owner of a share, and `writes/recovery.rs` moves
 //! the units that their owner cannot sell. `commands.rs` has `QUIPU.STOCK`.
 
 pub(crate) mod commands;

@@ -10,7 +10,7 @@
 //! - `id.rs`: ids and arrivals. `names.rs`: the names of fields. `authors.rs`, `id_set.rs`: indexes.
 //! - `groups.rs`, `pending.rs`: consumer groups and their pending entries.
 //! - `snapshot.rs`: snapshots and merges. `portable.rs`: the site-independent copy for `COPY` and `DUMP`.
-//! - `writes.rs`, `commands.rs`, `commands/`: `XADD` and its relatives.
+//! - `writes.rs`, `commands/`: `XADD` and its relatives.
 //!
 //! A consumer group's cursor is a version vector. It means the same at every site, so a new home continues where the
 //! previous one stopped.

@@ -34,9 +34,9 @@
 //! - `packed.rs`: the encoding in a block. `merge.rs`: splitting at an expiry, and the merge of two snapshots.
 //! - `plain.rs`: the encoding of a key that has only a written value. `written_counter.rs`: one with increments too.
 //! - `packed_counter.rs`: the encoding of any other counter, and of those in large hashes and sorted sets.
-//! - `edit.rs`, `field.rs`: one edit. `edit_log.rs`: their order. `expiry.rs`: the expiries of a field.
+//! - `edit.rs`, `field.rs`: one edit. `edit_log.rs`: their order. `expiry/`: the expiries of a field.
 //! - `continued.rs`: the sums that a removal of 0.1.7 had seen, but did not list.
-//! - `writes.rs`, `commands.rs`, `commands/`: `SET`, bitmaps, `LCS` and their relatives.
+//! - `writes.rs`, `commands/`: `SET`, bitmaps, `LCS` and their relatives.
 
 mod bits;
 pub(crate) mod commands;

@@ -2,7 +2,7 @@
 //! counter on top of it, like the value of a [hash field](super::hash).
 //!
 //! - `table.rs`: the members of a large sorted set, and their order.
-//! - `writes.rs`, `commands.rs`, `commands/`: `ZADD`, ranges, unions and geospatial commands.
+//! - `writes.rs`, `commands/`: `ZADD`, ranges, unions and geospatial commands.
 
 #![expect(clippy::float_cmp, reason = "scores are compared exactly")]
 

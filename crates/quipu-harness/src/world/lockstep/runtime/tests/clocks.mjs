@@ -1,4 +1,4 @@
-// Uses each clock, timer and source of randomness once. `tests.rs` has the expected output.
+// Uses each clock, timer and source of randomness once. `tests/mod.rs` has the expected output.
 import crypto, { getRandomValues, randomBytes, randomInt, randomUUID } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { createInterface } from "node:readline";

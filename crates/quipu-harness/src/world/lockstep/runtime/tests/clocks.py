@@ -1,4 +1,4 @@
-"""Uses each clock, way to wait and source of randomness once. `tests.rs` has the expected output."""
+"""Uses each clock, way to wait and source of randomness once. `tests/mod.rs` has the expected output."""
 
 # ruff: noqa: UP017, UP041 (Python 3.9)
 import asyncio

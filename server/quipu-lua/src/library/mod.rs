@@ -22,7 +22,7 @@ use crate::value::Value;
 
 /// The prelude: the library functions that are written in Lua. They call back into the program, and can be paused like
 /// any Lua code.
-const PRELUDE: &[u8] = include_bytes!("library/prelude.lua");
+const PRELUDE: &[u8] = include_bytes!("prelude.lua");
 
 /// The state of the libraries that a program can change.
 #[derive(Default)]

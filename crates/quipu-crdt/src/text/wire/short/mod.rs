@@ -1,4 +1,4 @@
-//! The short encoding: the encoding of `delta.rs` as a message of its own. It omits the format version, the type tag
+//! The short encoding: the encoding of `delta/` as a message of its own. It omits the format version, the type tag
 //! and the lengths that `wire::encode` writes.
 
 use alloc::vec::Vec;

@@ -132,7 +132,7 @@ fn the_alias_of_the_repository_works_inside_a_project() {
     for (name, text) in [
         (
             ".cargo/config.toml",
-            include_str!("../../../../.cargo/config.toml"),
+            include_str!("../../../../../.cargo/config.toml"),
         ),
         ("Cargo.toml", manifest),
         (

@@ -15,7 +15,7 @@
 //! A later format only appends to [`Change`](crate::types::Change) and to a chunk, so those need no reader of their
 //! own. Old values that follow other rules than new ones are kept with their types:
 //!
-//! - `legacy/unlink.rs`, `types/string/continued.rs`: the removals without a list of sums, which only 0.1.7 has written.
+//! - `unlink/`, `types/string/continued.rs`: the removals without a list of sums, which only 0.1.7 has written.
 //! - `types/hll/legacy.rs`: the shares of HLLs, up to format 8.
 //! - `types/string/expiry/untimed.rs`: the expiries of fields in format 6.
 //! - `types/stock/`: shares without a generation, up to format 5.

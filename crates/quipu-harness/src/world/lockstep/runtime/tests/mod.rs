@@ -375,7 +375,7 @@ fn a_wasi_host_runs_one_instance_after_another() {
 #[ignore = "needs node"]
 fn javascript_runs_on_the_virtual_clock_with_seeded_randomness() {
     let project = Project::new("javascript");
-    let program = project.file("node.mjs", include_str!("tests/clocks.mjs"));
+    let program = project.file("node.mjs", include_str!("clocks.mjs"));
     let expected = "0 out 2023-11-14T22:13:20\n1 out got hello\n2 out tick\n4 out tick\n\
                     61 out 61 61 61\n71 log TimeoutError\n71 exit 3";
     assert_eq!(
@@ -411,7 +411,7 @@ fn javascript_can_block_and_its_escapes_are_named() {
 #[ignore = "needs python3"]
 fn python_runs_threads_and_asyncio_on_the_virtual_clock() {
     let project = Project::new("python");
-    let program = project.file("node.py", include_str!("tests/clocks.py"));
+    let program = project.file("node.py", include_str!("clocks.py"));
     let expected = "0 out 2023-11-14 22:13:20\n1 out got hello\n3 out queue timed out\n\
                     63 out task timed out\n63 out 63 63\n68 log last thread\n68 exit 3";
     assert_eq!(

@@ -349,7 +349,7 @@ pub(crate) fn sample_calls() -> Vec<String> {
         line
     };
 
-    let templates = include_str!("../../quipu-store/src/draft/tests/commands.txt").lines();
+    let templates = include_str!("../../../quipu-store/src/draft/tests/commands.txt").lines();
     let others = [
         "QUIPU.FENCE key",
         "QUIPU.STOCK SHOW key",

@@ -71,7 +71,7 @@ pub struct Axes {
     pub marked: Option<(f64, f64, &'static str)>,
 }
 
-const STYLE: &str = include_str!("plot/plot.css");
+const STYLE: &str = include_str!("plot.css");
 /// The number of colours in the style sheet.
 const COLOURS: usize = 9;
 
