@@ -2,14 +2,10 @@
 
 use quipu_testkit::{Client, Site, wait_for};
 
-/// Returns a numeric field of `INFO`.
-fn info_number(client: &mut Client, name: &str) -> u64 {
-    let info = client.call("INFO all");
-    let value = info
-        .split(&format!("\\n{name}:"))
-        .nth(1)
-        .and_then(|rest| rest.split('\\').next());
-    value.and_then(|value| value.parse().ok()).expect(name)
+use crate::status::until_status_at;
+
+fn used_memory(client: &mut Client) -> u64 {
+    until_status_at(client, |_| true).used_memory
 }
 
 #[test]
@@ -34,8 +30,8 @@ fn a_cache_evicts_old_keys_and_rejects_no_write() {
         client.expect(&[("GET hot", "\"1\"")]);
     }
 
-    assert!(info_number(&mut client, "used_memory") < LIMIT + (1 << 20));
-    let evicted = info_number(&mut client, "evicted_keys");
+    assert!(used_memory(&mut client) < LIMIT + (1 << 20));
+    let evicted = until_status_at(&mut client, |_| true).evicted_keys.unwrap();
     assert!(evicted > 5000, "{evicted}");
 
     // One large value evicts hundreds of small ones.
@@ -45,9 +41,7 @@ fn a_cache_evicts_old_keys_and_rejects_no_write() {
         );
         assert_eq!(client.reply(), "+OK");
     }
-    wait_for("room", || {
-        (info_number(&mut client, "used_memory") <= LIMIT).then_some(())
-    });
+    wait_for("room", || (used_memory(&mut client) <= LIMIT).then_some(()));
 
     client.expect(&[
         ("SET hot 1", "+OK"),
@@ -107,7 +101,7 @@ fn a_client_needs_no_memory_for_replies_that_it_has_read() {
     let site = Site::start("paris", "");
     let mut client = site.client();
     client.expect(&[("SETRANGE k 999999 x", ":1000000")]);
-    let before = info_number(&mut client, "used_memory");
+    let before = used_memory(&mut client);
 
     let mut readers: Vec<Client> = (0..10).map(|_| site.client()).collect();
     assert!(
@@ -116,7 +110,7 @@ fn a_client_needs_no_memory_for_replies_that_it_has_read() {
             .all(|reader| reader.call("GET k").ends_with("x\""))
     );
     wait_for("the memory", || {
-        (info_number(&mut client, "used_memory") < before + 1_000_000).then_some(())
+        (used_memory(&mut client) < before + 1_000_000).then_some(())
     });
 }
 
@@ -126,12 +120,12 @@ fn spare_capacity_of_the_wal_buffer_does_not_count_as_used_memory() {
     let site = Site::start("paris", "");
     let mut client = site.client();
     client.expect(&[("SET k v", "+OK")]);
-    let before = info_number(&mut client, "used_memory");
+    let before = used_memory(&mut client);
 
     let lines: Vec<String> = (0..20_000).map(|value| format!("SET k {value}")).collect();
     site.client().pipeline(&lines);
     wait_for("the sync", || {
-        (info_number(&mut client, "used_memory") < before + 100_000).then_some(())
+        (used_memory(&mut client) < before + 100_000).then_some(())
     });
 }
 

@@ -76,6 +76,7 @@ mod slot_map;
 mod slow_link;
 mod starting;
 mod states;
+mod status;
 mod stock;
 mod streams;
 mod tls;

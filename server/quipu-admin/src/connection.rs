@@ -3,6 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 
+use quipu_server::info::ServerStatus;
 use quipu_server::{Location, Remote, ServerUrl, Tls};
 
 use crate::error::AdminError;
@@ -131,6 +132,12 @@ impl Access {
     /// Like [`Self::execute`], but returns the raw error. An error reply has the kind [`ErrorKind::Other`].
     pub(crate) fn call(&self, args: &[&str]) -> io::Result<Vec<String>> {
         self.remote()?.open()?.call(args)
+    }
+
+    /// Asks the server for the default sections of `INFO`.
+    pub(crate) fn status(&self) -> Result<ServerStatus, AdminError> {
+        let status = self.execute(&["INFO"])?.concat().parse::<ServerStatus>();
+        status.map_err(|error| self.failed(error.into()))
     }
 
     /// Returns true if the server accepts no connection. This sends no command, not even a login.

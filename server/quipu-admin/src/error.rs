@@ -54,10 +54,8 @@ pub enum AdminError {
         range: u16,
         held: String,
     },
-    #[error(
-        "{0} is a witness or runs an older Quipu, and cannot give up its last range: upgrade it, or stop and forget it"
-    )]
-    CannotDrain(String),
+    #[error("{address} runs Quipu {version}, and moves need 0.1.6 or later: upgrade it first")]
+    TooOldToMove { address: String, version: String },
     #[error(
         "no other machine in this region can take the ranges: start one, or name one with --to"
     )]

@@ -32,6 +32,8 @@ pub mod import;
 pub mod init;
 pub mod service;
 pub mod sites;
+#[cfg(test)]
+mod testing;
 mod units;
 
 pub use connection::Access;

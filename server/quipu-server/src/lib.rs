@@ -36,7 +36,7 @@
 //! | `split` | the division of stopped servers into more ranges |
 //! | `registry` | connected clients, their buffers and their replies |
 //! | `nats`, `migration`, `offline` | the client of JetStream; import from Redis; backup, restore and repair |
-//! | `net`, `storage`, `metrics` | sockets and wire formats; the WAL and snapshots; measurements |
+//! | `net`, `storage`, `info`, `metrics` | sockets and wire formats; the WAL and snapshots; the fields of `INFO`; measurements |
 //! | `config`, and the other files beside `lib.rs` | the configuration, clocks, logging, errors, tasks, hash slots |
 //!
 //! `decoders.rs` feeds the fuzzers with everything that reads untrusted bytes.
@@ -52,6 +52,7 @@ mod config;
 pub mod decoders;
 mod error;
 mod http;
+pub mod info;
 mod lifecycle;
 mod link;
 mod loading;
@@ -110,8 +111,8 @@ pub use net::remote::{Remote, RemoteConnection};
 pub use net::remote_error::RemoteErrorKind;
 pub use net::resp::split_args;
 pub use quipu_crdt::NodeName;
-pub use quipu_site::Role;
 pub use quipu_site::ownership::LayoutError;
+pub use quipu_site::{Role, SpaceLevel};
 pub use quipu_store::{
     ELECTED, FORMAT, Mode, OLDEST_WRITTEN, Policy, Preset, RaceKind, glob_matches, prefix_of,
     prefix_warning, presets,

@@ -2,8 +2,9 @@
 
 use quipu_testkit::{Signal, Site, wait_for};
 
-use super::{Voters, quipu, replication_field, retry_while_loading, until_field};
+use super::{Voters, leader_at, quipu, retry_while_loading, term_at};
 use crate::check_concurrently;
+use crate::status::until_status;
 
 #[test]
 #[ignore = "slow: waits in real time"]
@@ -38,10 +39,7 @@ fn sentinel_clients_follow_the_leader() {
         .into_iter()
         .find(is_next)
         .unwrap_or_else(|| panic!("{message}"));
-    assert_eq!(
-        replication_field(&voters.sites[one], "home_leader"),
-        voters.sites[next].name
-    );
+    assert_eq!(leader_at(&voters.sites[one]), voters.sites[next].name);
 }
 
 #[test]
@@ -137,7 +135,7 @@ fn a_blocking_pop_that_may_still_be_committed_gets_no_empty_reply() {
 fn a_paused_script_causes_no_election() {
     let voters = Voters::start();
     let [leader, other, _] = voters.roles().map(|index| &voters.sites[index]);
-    let term = replication_field(leader, "home_term");
+    let term = term_at(leader);
     let [mut script, mut waiting] = [leader.client(), other.client()];
     let mut operator = leader.client();
     operator.expect(&[
@@ -153,7 +151,7 @@ fn a_paused_script_causes_no_election() {
 
     operator.expect(&[("SCRIPT KILL", "+OK")]);
     assert_eq!(waiting.reply(), ":1");
-    until_field(other, "home_term", &term);
+    until_status(other, |it| it.home_term == Some(term));
 }
 
 /// Checks that a script which blocks the leader for its whole time limit leaves the term as it is.
@@ -165,12 +163,12 @@ pub(super) fn check_long_script(site: &Site) {
     );
     // A site lists the voters before the first term has begun. A decision waits for that term.
     assert_eq!(client.call("SETNX started 1"), ":1");
-    let term = replication_field(site, "home_term");
+    let term = term_at(site);
 
     let reply = client.call("EVAL \"while true do redis.call('bitcount', KEYS[1]) end\" 1 bits");
     assert!(reply.contains("runs too long"), "{reply}");
     assert_eq!(client.call("SETNX lock 1"), ":1");
-    assert_eq!(replication_field(site, "home_term"), term);
+    assert_eq!(term_at(site), term);
 }
 
 #[test]
@@ -209,7 +207,9 @@ fn a_scan_returns_all_keys_although_a_restarted_site_becomes_the_leader() {
     let mut cursor = pages.split('"').nth(1).unwrap().to_owned();
     let name = super::NAMES[next];
     quipu(&voters.sites[asking], &format!("home {name}"));
-    until_field(&voters.sites[asking], "home_leader", name);
+    until_status(&voters.sites[asking], |it| {
+        it.home_leader.as_deref() == Some(name)
+    });
 
     while cursor != "0" {
         let page = client.call(&format!("SCAN {cursor} COUNT 100"));

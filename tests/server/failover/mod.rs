@@ -11,7 +11,10 @@ mod witness;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use quipu_server::info::HomeInfo;
 use quipu_testkit::{Client, Proxy, Signal, Site, wait_for};
+
+use crate::status::{status, until_status};
 
 use crate::{run_quipu_at, run_then_stop};
 
@@ -62,14 +65,10 @@ impl Voters {
     /// Waits until every site reaches all voters, and names the same leader. Returns the leader's index.
     fn until_healthy(&self) -> usize {
         wait_for("a leader and all voters", || {
-            let leaders = self
-                .sites
-                .each_ref()
-                .map(|site| replication_field(site, "home_leader"));
+            let leaders = self.sites.each_ref().map(|site| leader_at(site));
             let is_healthy = self.sites.iter().all(|site| {
                 // `home_problem` is only updated by the next tick.
-                replication_field(site, "home_spare_voters") == "1"
-                    && replication_field(site, "home_problem").is_empty()
+                status(site).home_spare_voters == Some(1) && problems_at(site).is_empty()
             });
             NAMES
                 .iter()
@@ -97,16 +96,32 @@ impl Voters {
     }
 }
 
-/// Returns a field of `INFO replication`, or an empty string if it is missing.
-fn replication_field(site: &Site, name: &str) -> String {
-    site.client().info("replication", name).unwrap_or_default()
+/// Returns the leader that a site knows, or an empty text.
+fn leader_at(site: &Site) -> String {
+    status(site).home_leader.unwrap_or_default()
 }
 
-/// Waits until a field of `INFO replication` has this value.
-fn until_field(site: &Site, name: &str, value: &str) {
-    wait_for(&format!("{name}:{value} at {}", site.name), || {
-        (replication_field(site, name) == value).then_some(())
-    });
+/// Returns the term of a site's elected home.
+fn term_at(site: &Site) -> u64 {
+    status(site).home_term.unwrap()
+}
+
+/// Returns the problems of the home that a site reports, as one text.
+fn problems_at(site: &Site) -> String {
+    status(site).home_problem.join("; ")
+}
+
+/// Waits until a site reaches this many voters beyond a majority.
+#[track_caller]
+fn until_spare_voters(site: &Site, count: isize) {
+    until_status(site, |it| it.home_spare_voters == Some(count));
+}
+
+/// Waits until a site knows another one as the working home of all keys.
+#[track_caller]
+fn until_home(site: &Site, name: &str) {
+    let is_expected = |home: &HomeInfo| home.site == name && home.status == "up";
+    until_status(site, |it| it.homes.first().is_some_and(is_expected));
 }
 
 /// Runs a command of `quipu` that must succeed, and returns its output.
@@ -291,7 +306,7 @@ fn a_deposed_leader_hands_out_nothing_twice() {
 fn a_large_value_on_a_slow_link_causes_no_election() {
     let voters = Voters::start();
     let [leader, other, _] = voters.roles().map(|index| &voters.sites[index]);
-    let term = replication_field(leader, "home_term");
+    let term = term_at(leader);
 
     voters.shape(80, Some(500_000));
     // The request and the proposal each take two election timeouts.
@@ -308,7 +323,7 @@ fn a_large_value_on_a_slow_link_causes_no_election() {
 
     assert_eq!(client.reply(), ":1");
     client.expect(&[("STRLEN large", ":1000000")]);
-    assert_eq!(replication_field(leader, "home_term"), term);
+    assert_eq!(term_at(leader), term);
 }
 
 #[test]
@@ -328,11 +343,10 @@ fn a_script_that_outlasts_the_election_timeout_causes_no_election() {
 
     // A busy machine can cause an election too, but not in each attempt.
     wait_for("a script without an election", || {
-        let term = replication_field(&voters.sites[voters.until_healthy()], "home_term");
+        let term = term_at(&voters.sites[voters.until_healthy()]);
         let reply = client
             .call("EVAL \"while true do redis.call('SINTERCARD',2,KEYS[1],KEYS[1]) end\" 1 large");
-        (reply.contains("runs too long")
-            && replication_field(&voters.sites[voters.until_healthy()], "home_term") == term)
+        (reply.contains("runs too long") && term_at(&voters.sites[voters.until_healthy()]) == term)
             .then_some(())
     });
 }
@@ -366,10 +380,7 @@ fn election_is_switched_on_and_off_under_load() {
                 report,
                 format!("{fixed} is the fixed home, without failover\n")
             );
-            voters
-                .sites
-                .iter()
-                .for_each(|site| until_field(site, "home0", &format!("site={fixed},status=up")));
+            voters.sites.iter().for_each(|site| until_home(site, fixed));
         }
     });
 }

@@ -8,10 +8,11 @@ use quipu_testkit::{Signal, Site, temp_dir, wait_for};
 use serde_json::{Value, json};
 
 use super::{
-    NAMES, Voters, add_jobs, quipu, replication_field, retry_while_loading, until_field,
-    with_workers,
+    NAMES, Voters, add_jobs, leader_at, problems_at, quipu, retry_while_loading, term_at,
+    until_home, until_spare_voters, with_workers,
 };
 use crate::settings::startup_error;
+use crate::status::{status, until_status};
 use crate::{check_concurrently, run_quipu, run_quipu_at};
 
 #[test]
@@ -96,7 +97,7 @@ fn a_clean_stop_hands_the_leadership_over() {
     let workers = vec![voters.sites[one].client(), voters.sites[other].client()];
 
     with_workers(workers, || assert_eq!(voters.sites[leader].stop(), Some(0)));
-    let successor = replication_field(&voters.sites[one], "home_leader");
+    let successor = leader_at(&voters.sites[one]);
     voters.sites[leader]
         .process
         .until_logged(&format!("{successor} is the leader"));
@@ -114,7 +115,7 @@ fn a_leader_with_a_full_disk_resigns() {
     leader.limit_file_size("0");
     other.client().expect(&[("LPOP jobs", "\"0\"")]);
     wait_for("another leader", || {
-        let name = replication_field(other, "home_leader");
+        let name = leader_at(other);
         (!name.is_empty() && name != leader.name).then_some(())
     });
 
@@ -195,22 +196,18 @@ fn a_restored_or_repaired_directory_has_no_vote_but_a_moved_one_keeps_it() {
         if option.is_empty() {
             let paris = &voters.sites[0];
             wait_for(name, || {
-                replication_field(paris, "home_problem")
+                problems_at(paris)
                     .contains("tokyo has another data directory")
                     .then_some(())
             });
             assert_eq!(
-                [
-                    replication_field(paris, "home_leader"),
-                    replication_field(paris, "home_spare_voters")
-                ],
-                ["", "-1"]
+                (status(paris).home_leader, status(paris).home_spare_voters),
+                (None, Some(-1))
             );
 
             voters.sites[1].kill();
             wait_for(name, || {
-                (!replication_field(&voters.sites[0], "home_problem").contains("directory"))
-                    .then_some(())
+                (!problems_at(&voters.sites[0]).contains("directory")).then_some(())
             });
         }
     }
@@ -270,13 +267,13 @@ fn a_voter_whose_files_were_rolled_back_has_no_vote_until_a_leader_adds_it() {
             voters.restart(index);
         }
 
-        let problem = || replication_field(&voters.sites[2], "home_problem");
+        let problem = || problems_at(&voters.sites[2]);
         wait_for("the problem", || {
             problem()
                 .contains("tokyo has another data directory")
                 .then_some(())
         });
-        assert_eq!(replication_field(&voters.sites[2], "home_leader"), "");
+        assert_eq!(leader_at(&voters.sites[2]), "");
 
         voters.restart(0);
         voters.until_healthy();
@@ -297,7 +294,7 @@ fn the_leader_adds_a_new_directory_and_removes_a_forgotten_voter() {
     fs::remove_dir_all(voters.sites[lost].dir.path().join("data")).unwrap();
     let peer = format!(" --peer 127.0.0.1:{}", voters.proxies[leader].port);
     voters.sites[lost].options += &peer;
-    until_field(&voters.sites[leader], "home_spare_voters", "0");
+    until_spare_voters(&voters.sites[leader], 0);
 
     voters.restart(lost);
     voters.until_healthy();
@@ -312,10 +309,10 @@ fn the_leader_adds_a_new_directory_and_removes_a_forgotten_voter() {
     voters.sites[lost].kill();
     let leader = &voters.sites[leader];
     let lost = &voters.sites[lost].name;
-    until_field(leader, "home_spare_voters", "0");
+    until_spare_voters(leader, 0);
     quipu(leader, &format!("forget {lost}"));
-    until_field(&rome, "home_spare_voters", "1");
-    let names = replication_field(&rome, "home_voters");
+    until_spare_voters(&rome, 1);
+    let names = status(&rome).home_voters.join(",");
     assert!(names.contains("rome") && !names.contains(lost), "{names}");
 }
 
@@ -328,9 +325,9 @@ fn two_sites_that_remain_have_a_fixed_home_until_a_third_one_joins() {
 
     voters.sites[lost].kill();
     let [leader, other, lost] = [leader, other, lost].map(|index| &voters.sites[index]);
-    until_field(other, "home_spare_voters", "0");
+    until_spare_voters(other, 0);
     quipu(other, &format!("forget {}", lost.name));
-    until_field(other, "home0", &format!("site={},status=up", leader.name));
+    until_home(other, &leader.name);
     other.client().expect(&[("LPOP jobs", "\"0\"")]);
 
     assert_eq!(other.metric("quipu_election_awaits_voters"), 1);
@@ -341,17 +338,17 @@ fn two_sites_that_remain_have_a_fixed_home_until_a_third_one_joins() {
     );
 
     let mut rome = Site::join("rome", leader);
-    until_field(other, "home_spare_voters", "1");
-    until_field(other, "home_awaits_voters", "0");
+    until_spare_voters(other, 1);
+    until_status(other, |it| it.home_awaits_voters == Some(false));
 
     rome.kill();
     for site in [leader, other] {
-        until_field(site, "home_spare_voters", "0");
+        until_spare_voters(site, 0);
     }
     quipu(other, "forget rome");
-    until_field(other, "home_awaits_voters", "1");
+    until_status(other, |it| it.home_awaits_voters == Some(true));
     quipu(other, &format!("home {} --fixed", other.name));
-    until_field(other, "home_awaits_voters", "0");
+    until_status(other, |it| it.home_awaits_voters == Some(false));
 }
 
 #[test]
@@ -380,7 +377,7 @@ fn a_backup_starts_as_a_new_cluster_with_a_fixed_home() {
     wait_for("the election", || {
         (run_quipu_at(&alone, "home --auto").0 == Some(0)).then_some(())
     });
-    assert_eq!(replication_field(&alone, "home_voters"), "lima,rome,tokyo");
+    assert_eq!(status(&alone).home_voters.join(","), "lima,rome,tokyo");
     alone.client().expect(&[("LPOP jobs", "$-1")]);
 }
 
@@ -460,7 +457,7 @@ fn having_only_two_voters_is_reported() {
     voters.sites[2].options.push_str(" --vote no");
     voters.restart(2);
 
-    let problem = || replication_field(&voters.sites[0], "home_problem");
+    let problem = || problems_at(&voters.sites[0]);
     wait_for("the problem", || {
         problem().contains("fewer than three voters").then_some(())
     });
@@ -482,7 +479,7 @@ fn the_debug_log_shows_each_step_of_a_failover() {
 
     voters.sites[leader].process.kill();
     let winner = wait_for("another leader", || {
-        let name = replication_field(&voters.sites[first], "home_leader");
+        let name = leader_at(&voters.sites[first]);
         [first, second]
             .into_iter()
             .find(|index| NAMES[*index] == name)
@@ -490,7 +487,7 @@ fn the_debug_log_shows_each_step_of_a_failover() {
 
     let new = &voters.sites[winner];
     let voter = &voters.sites[first + second - winner];
-    let term = replication_field(new, "home_term");
+    let term = term_at(new);
 
     new.process
         .until_logged(&format!("site: the link has ended site={}", NAMES[leader]));

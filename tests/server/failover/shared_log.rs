@@ -6,10 +6,11 @@ use quipu_testkit::{Client, Signal, Site, wait_for};
 
 use super::clients::check_long_script;
 use super::{
-    add_jobs, check_failover_time, quipu, replication_field, retry_while_loading, until_field,
+    add_jobs, check_failover_time, problems_at, quipu, retry_while_loading, until_spare_voters,
 };
 use crate::nats::Nats;
 use crate::run_quipu_at;
+use crate::status::{status, until_status};
 
 /// One key from each of three ranges, in the order of the ranges.
 const KEYS: [&str; 3] = ["bar", "c", "foo"];
@@ -28,8 +29,8 @@ fn sites_that_share_a_log_elect_and_those_without_a_disk_do_not_vote() {
     let mut paris = start("paris", "--failover");
     let [cairo, replica] = [start("cairo", "--fsync log"), start("lima", "--read-only")];
     let [tokyo, _oslo] = ["tokyo", "oslo"].map(|name| start(name, ""));
-    until_field(&cairo, "home_spare_voters", "1");
-    assert_eq!(replication_field(&cairo, "home_voters"), "oslo,paris,tokyo");
+    until_spare_voters(&cairo, 1);
+    assert_eq!(status(&cairo).home_voters.join(","), "oslo,paris,tokyo");
 
     add_jobs(&cairo, 3);
     quipu(&tokyo, "home paris");
@@ -39,13 +40,11 @@ fn sites_that_share_a_log_elect_and_those_without_a_disk_do_not_vote() {
     tokyo.client().expect(&[("LPOP jobs", "\"1\"")]);
     cairo.client().expect(&[("LPOP jobs", "\"2\"")]);
     replica.client().until("EXISTS jobs", |reply| reply == ":0");
-    assert_eq!(replication_field(&replica, "home_problem"), "");
+    assert_eq!(problems_at(&replica), "");
 
     drop(nats);
     wait_for("the problem", || {
-        replication_field(&tokyo, "home_problem")
-            .contains("restore NATS")
-            .then_some(())
+        problems_at(&tokyo).contains("restore NATS").then_some(())
     });
 }
 
@@ -60,7 +59,7 @@ fn a_long_script_causes_no_election_over_nats() {
         site
     });
     for site in &sites {
-        until_field(site, "home_spare_voters", "1");
+        until_spare_voters(site, 1);
     }
     check_long_script(&sites[1]);
 }
@@ -123,7 +122,7 @@ fn each_range_elects_and_one_witness_serves_all() {
     }
 
     quipu(&bob, "home bob --fixed");
-    until_field(&bob, "home_elected", "0");
+    until_status(&bob, |it| it.home_elected == Some(false));
 }
 
 #[test]
@@ -143,7 +142,7 @@ fn the_former_holder_of_a_range_is_not_listed_as_a_peer() {
 
     let [ann, bob, cem, dan] = [("ann", "0-1"), ("bob", "0-1"), ("cem", "0-1"), ("dan", "1")]
         .map(|(name, hold)| start(name, hold));
-    until_field(&bob, "home_spare_voters", "1");
+    until_spare_voters(&bob, 1);
 
     quipu(&ann, &format!("move 0 --to 127.0.0.1:{}", dan.port));
     for site in [&bob, &cem] {

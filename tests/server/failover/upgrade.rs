@@ -2,7 +2,7 @@
 
 use quipu_testkit::{Site, root, temp_dir, wait_for};
 
-use super::{NAMES, add_jobs, quipu, retry_while_loading, until_field};
+use super::{NAMES, add_jobs, quipu, retry_while_loading, until_spare_voters};
 use crate::formats::copy_directory;
 use crate::run_quipu_at;
 use crate::upgrade::previous;
@@ -27,7 +27,7 @@ fn a_directory_of_format_5_opens_and_elects() {
     quipu(&tokyo, "forget paris");
     let others = ["lima", "rome"].map(|name| Site::join(name, &tokyo));
     elect(&tokyo);
-    until_field(&others[0], "home_spare_voters", "1");
+    until_spare_voters(&others[0], 1);
 
     let tags = tokyo.client().call("SCARD tags");
     tokyo.client().expect(&[("SET new-lock me NX", "+OK")]);
@@ -58,7 +58,7 @@ fn sites_of_the_previous_release_link_until_the_home_is_elected() {
 
     // The cluster first runs decisions with voters of both releases.
     elect(&others[1]);
-    until_field(&paris, "home_spare_voters", "1");
+    until_spare_voters(&paris, 1);
     quipu(&paris, "home paris");
     assert_eq!(
         retry_while_loading(&mut others[0].client(), "SETNX lock a"),
@@ -73,7 +73,7 @@ fn sites_of_the_previous_release_link_until_the_home_is_elected() {
     paris.stop();
     paris.restart();
     elect(&others[1]);
-    until_field(&paris, "home_spare_voters", "1");
+    until_spare_voters(&paris, 1);
 
     quipu(&paris, "home tokyo");
     others[0].kill();

@@ -1,10 +1,12 @@
 //! Failover with two sites and a witness, which votes but has no data.
 
+use quipu_server::Role;
 use quipu_testkit::wait_for;
 
-use super::{Voters, add_jobs, quipu, replication_field, retry_while_loading, until_field};
+use super::{Voters, add_jobs, problems_at, quipu, retry_while_loading, until_spare_voters};
 use crate::run_quipu_at;
 use crate::settings::startup_error;
+use crate::status::status;
 
 fn start_with_witness() -> Voters {
     Voters::start_with(["--failover", "", "--witness"])
@@ -51,7 +53,7 @@ fn a_stale_site_is_not_elected_and_names_the_one_that_has_the_decisions() {
 
     voters.sites[leader].kill();
     voters.restart(1 - leader);
-    let problem = || replication_field(&voters.sites[1 - leader], "home_problem");
+    let problem = || problems_at(&voters.sites[1 - leader]);
     wait_for("the problem", || {
         problem()
             .contains("may alone have the latest decisions")
@@ -120,11 +122,8 @@ fn a_witness_has_no_data_and_is_never_offered_to_clients() {
         ("SENTINEL REPLICAS mymaster", "*[]"),
     ]);
     assert_eq!(
-        (
-            replication_field(witness, "site_role"),
-            witness.metric("quipu_ready")
-        ),
-        ("witness".to_owned(), 1)
+        (status(witness).site_role, witness.metric("quipu_ready")),
+        (Some(Role::Witness), 1)
     );
 
     for name in witness.files() {
@@ -148,10 +147,8 @@ fn a_witness_has_no_data_and_is_never_offered_to_clients() {
         retry_while_loading(&mut voters.sites[0].client(), "SETNX password other"),
         ":0"
     );
-    until_field(&voters.sites[0], "home_spare_voters", "0");
+    until_spare_voters(&voters.sites[0], 0);
     wait_for("the problem", || {
-        replication_field(&voters.sites[0], "home_problem")
-            .contains("oslo")
-            .then_some(())
+        problems_at(&voters.sites[0]).contains("oslo").then_some(())
     });
 }

@@ -4,7 +4,7 @@ use std::fs;
 
 use quipu_testkit::{Client, Signal, Site, signal, wait_for};
 
-use super::{Ledger, drain, expect_exit, until_field, until_reply};
+use super::{Ledger, drain, expect_exit, until_assigned, until_caught_up, until_held, until_reply};
 use crate::nats::Nats;
 use crate::ranges::{Machine, cluster_call, move_range};
 use crate::run_quipu_at;
@@ -25,7 +25,7 @@ fn a_move_survives_changed_flags_a_lost_disk_and_a_replaced_machine() {
     let nats = Nats::start();
     let [_ann, mut bob] = after_move(&nats);
     let check = |machine: &Machine| {
-        until_field(machine, "machine_ranges", "1,2");
+        until_assigned(machine, "1,2");
         until_reply(machine.port, "GET foo", |reply| reply == "\"1\"");
     };
 
@@ -48,7 +48,7 @@ fn stocks_and_homes_go_to_the_target_of_a_drain_and_stay_in_the_region_at_a_stop
     let nats = Nats::start();
     let [ann, mut bob, cem, _zoe] = ["ann", "bob", "cem", "zoe --region asia"].map(|site| {
         let machine = Machine::start(&format!("--ranges 1 --site {site} {}", nats.option()));
-        until_field(&machine, "ranges_caught_up", "0");
+        until_caught_up(&machine, "0");
         machine
     });
     for machine in [&ann, &bob] {
@@ -82,10 +82,10 @@ fn a_start_without_nats_gets_its_ranges() {
     nats.stop();
 
     ann.restart();
-    until_field(&ann, "ranges_held", "0");
+    until_held(&ann, "0");
     let bob = Machine::holding(&nats, "bob", "1");
     nats.restart();
-    until_field(&bob, "ranges_held", "1,2");
+    until_held(&bob, "1,2");
     until_reply(ann.port, "GET foo", |reply| reply == "\"1\"");
 }
 
@@ -107,7 +107,7 @@ fn the_moves_of_an_earlier_release_are_taken_over() {
         fs::write(data.join("held-0"), file).unwrap();
 
         machine.restart();
-        until_field(machine, "machine_ranges", ranges);
+        until_assigned(machine, ranges);
         assert!(!data.join("held-0").exists());
     }
 }
@@ -123,7 +123,7 @@ fn unserved_slots_are_reported_with_their_machine() {
             (ann.metric("quipu_slots_unserved") == slots).then_some(())
         });
     };
-    until_field(&bob, "machine_ranges", "2");
+    until_assigned(&bob, "2");
     until_unserved(0);
 
     drop(bob);
@@ -147,7 +147,7 @@ fn a_machine_with_two_cores_is_added_with_one_range_and_drained() {
     let bob = Machine::start(&options);
     move_range(1, ann.port, bob.port).unwrap();
     move_range(3, ann.port, bob.port + 1).unwrap();
-    until_field(&bob, "machine_ranges", "1,3");
+    until_assigned(&bob, "1,3");
 
     // A worker restarts with the range that was moved to it.
     let worker = bob.client(1).info("server", "process_id").unwrap();
@@ -194,13 +194,13 @@ fn the_last_range_of_a_server_can_move() {
 fn a_drain_keeps_the_number_of_copies_with_a_machine_that_has_just_started() {
     let nats = Nats::start();
     let [ann, bob] = ["ann", "bob"].map(|name| Machine::holding(&nats, name, "0-2"));
-    until_field(&ann, "ranges_caught_up", "0,1,2");
+    until_caught_up(&ann, "0,1,2");
     ann.client(0).until("CLUSTER NODES", |nodes| {
         nodes.contains(&format!(":{}@", bob.port))
     });
 
     let cem = Machine::holding(&nats, "cem", "0");
-    until_field(&cem, "ranges_caught_up", "0");
+    until_caught_up(&cem, "0");
     drain(&ann, "");
-    until_field(&cem, "ranges_held", "0,1,2");
+    until_held(&cem, "0,1,2");
 }

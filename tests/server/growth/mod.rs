@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use quipu_testkit::{Signal, wait_for};
 
+use crate::status::{are_ranges, until_status_at};
+
 use crate::nats::NatsCluster;
 use crate::production::{self, ADMIN_FLAGS, DOCTOR_FLAGS};
 use crate::ranges::{Call, Machine, call_once, cluster_call_with};
@@ -120,11 +122,27 @@ fn until_reply_with(call: Call, port: u16, command: &str, is_wanted: impl Fn(&st
     assert!(result.is_ok(), "{command}: {reply}");
 }
 
-/// Waits until a field of `INFO cluster` has a value at the first process of a machine.
+/// Waits until the first process of a machine has data of exactly these ranges.
 #[track_caller]
-pub(crate) fn until_field(machine: &Machine, field: &str, value: &str) {
-    machine.client(0).until("INFO cluster", |info| {
-        info.contains(&format!("{field}:{value}\\r"))
+fn until_held(machine: &Machine, ranges: &str) {
+    until_status_at(&mut machine.client(0), |it| {
+        are_ranges(it.ranges_held.as_ref(), ranges)
+    });
+}
+
+/// Waits until the first process of a machine has received exactly these ranges completely.
+#[track_caller]
+pub(crate) fn until_caught_up(machine: &Machine, ranges: &str) {
+    until_status_at(&mut machine.client(0), |it| {
+        are_ranges(it.ranges_caught_up.as_ref(), ranges)
+    });
+}
+
+/// Waits until the layout gives exactly these ranges to a machine.
+#[track_caller]
+pub(crate) fn until_assigned(machine: &Machine, ranges: &str) {
+    until_status_at(&mut machine.client(0), |it| {
+        are_ranges(it.machine_ranges.as_ref(), ranges)
     });
 }
 
@@ -168,7 +186,7 @@ fn one_server_grows_to_four_machines_without_losing_a_count() {
     let log = nats.option();
     let options = |name: &str, ranges: u16| format!("--site {name} --ranges {ranges} {log}");
     ann.restart_with(&options("ann", 4));
-    until_field(&ann, "ranges_caught_up", "0,1,2,3");
+    until_caught_up(&ann, "0,1,2,3");
     ledger.check(port);
 
     let join =
@@ -177,13 +195,13 @@ fn one_server_grows_to_four_machines_without_losing_a_count() {
     ledger.write_during(port, || {
         // Range 3 keeps two holders.
         for (range, target) in [("1", &bob), ("2", &cem)] {
-            until_field(target, "ranges_caught_up", range);
+            until_caught_up(target, range);
             let to = target.port;
             let line =
                 format!("move {range} --server 127.0.0.1:{port} --to 127.0.0.1:{to} {ADMIN_FLAGS}");
             expect_exit(&ann, &line, 0, "");
         }
-        until_field(&dan, "ranges_caught_up", "3");
+        until_caught_up(&dan, "3");
     });
     ledger.check(port);
 
@@ -196,7 +214,7 @@ fn one_server_grows_to_four_machines_without_losing_a_count() {
 
     let eva = join("eva", 1);
     ledger.write_during(port, || {
-        until_field(&eva, "ranges_caught_up", "1");
+        until_caught_up(&eva, "1");
         drain(&bob, &format!("--to 127.0.0.1:{} {ADMIN_FLAGS}", eva.port));
     });
     ledger.check(port);
@@ -216,7 +234,7 @@ fn one_server_grows_to_four_machines_without_losing_a_count() {
 
     // A range serves its keys only once it has created its streams.
     for ((_, machine), ranges) in machines.iter().zip(["0,1,6,7", "4,5", "6,7", "2,3"]) {
-        until_field(machine, "ranges_caught_up", ranges);
+        until_caught_up(machine, ranges);
     }
     ledger.check(port);
     for (_, machine) in &machines {

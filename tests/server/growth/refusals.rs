@@ -3,10 +3,11 @@
 use quipu_admin::{Access, sites};
 use quipu_testkit::{Proxy, temp_dir};
 
-use super::{drain, expect_exit, until_field, until_reply};
+use super::{drain, expect_exit, until_assigned, until_caught_up, until_held, until_reply};
 use crate::nats::Nats;
 use crate::nats_setups::start_nats;
 use crate::ranges::{Machine, cluster_call, move_range};
+use crate::status::until_status_at;
 
 /// Checks that a drain is refused with a part of a message, and that the machine still wants its ranges.
 #[track_caller]
@@ -23,8 +24,8 @@ fn a_drain_that_would_overfill_its_target_changes_nothing() {
     let nats = Nats::start();
     let [ann, bob] =
         [("ann", "0"), ("bob", "1-2")].map(|(name, hold)| Machine::holding(&nats, name, hold));
-    until_field(&ann, "ranges_caught_up", "0");
-    until_field(&bob, "ranges_caught_up", "1,2");
+    until_caught_up(&ann, "0");
+    until_caught_up(&bob, "1,2");
 
     // Range 2 gets 12 MB, and range 1 stays empty.
     let fill =
@@ -43,7 +44,7 @@ fn a_drain_that_would_overfill_its_target_changes_nothing() {
     ann.client(0).expect(&[(&limit, "+OK")]);
 
     expect_refusal(&bob, "of memory for the ranges 1,2");
-    until_field(&ann, "ranges_held", "0");
+    until_held(&ann, "0");
     move_range(1, bob.port, ann.port).unwrap();
     drain(&bob, "--force");
 }
@@ -85,8 +86,8 @@ fn no_range_moves_and_no_log_is_created_while_the_layout_fails() {
     let nats = Nats::start();
     let [ann, bob] = ["ann", "bob"].map(|name| Machine::holding(&nats, name, "0-1"));
     for machine in [&ann, &bob] {
-        until_field(machine, "ranges_caught_up", "0,1");
-        until_field(machine, "machine_ranges", "0,1");
+        until_caught_up(machine, "0,1");
+        until_assigned(machine, "0,1");
     }
 
     nats.request("shop.layout", "damaged");
@@ -99,15 +100,15 @@ fn no_range_moves_and_no_log_is_created_while_the_layout_fails() {
     }
     until_reply(bob.port, "CONFIG SET hold 0", |reply| reply == "+OK");
     expect_refusal(&ann, "cannot read the layout");
-    until_field(&bob, "ranges_held", "0,1");
+    until_held(&bob, "0,1");
 
     let cem = Machine::holding(&nats, "cem", "2");
     cem.process.until_logged("cannot read the layout");
-    until_field(&cem, "ranges_caught_up", "");
+    until_caught_up(&cem, "");
 
     nats.request("$JS.API.STREAM.DELETE.shop-layout", "");
-    until_field(&bob, "ranges_held", "0");
-    until_field(&cem, "ranges_caught_up", "2");
+    until_held(&bob, "0");
+    until_caught_up(&cem, "2");
 }
 
 #[test]
@@ -128,7 +129,7 @@ fn an_account_that_is_denied_the_layout_still_moves_ranges() {
                 Nats::option_at(port)
             ))
         });
-        until_field(&bob, "assignment_denied", "1");
+        until_status_at(&mut bob.client(0), |it| it.assignment_denied == Some(true));
         assert_eq!(cluster_call(bob.port, "INCR foo"), ":1");
 
         drain(&bob, "");
@@ -142,7 +143,7 @@ fn a_move_keeps_a_range_that_its_target_has_received_since_the_check() {
     let nats = Nats::start();
     let [ann, bob, _carl] = [("ann", "0,1,2"), ("bob", "0"), ("carl", "1")].map(|(name, hold)| {
         let machine = Machine::holding(&nats, name, hold);
-        until_field(&machine, "machine_ranges", hold);
+        until_assigned(&machine, hold);
         machine
     });
     let [from, to] = [&ann, &bob].map(|machine| format!("127.0.0.1:{}", machine.port));
@@ -166,13 +167,13 @@ fn a_move_keeps_a_range_that_its_target_has_received_since_the_check() {
 fn the_first_connection_of_a_range_is_no_outage() {
     let nats = Nats::start();
     let ann = Machine::holding(&nats, "ann", "0-2");
-    until_field(&ann, "ranges_caught_up", "0,1,2");
+    until_caught_up(&ann, "0,1,2");
 
     let proxy = Proxy::start();
     proxy.set_target(nats.port);
     let log = Nats::option_at(proxy.port);
     let bob = Machine::start(&format!("--site bob --ranges 3 --hold 0 {log}"));
-    until_field(&bob, "ranges_caught_up", "0");
+    until_caught_up(&bob, "0");
 
     proxy.shape(20, None);
     let mut client = bob.client(0);
@@ -189,8 +190,8 @@ fn two_moves_that_change_a_server_at_the_same_moment_both_succeed() {
     let nats = Nats::start();
     let [ann, bob] = [("ann", "0,1,2"), ("bob", "0")].map(|(name, hold)| {
         let machine = Machine::holding(&nats, name, hold);
-        until_field(&machine, "ranges_caught_up", hold);
-        until_field(&machine, "machine_ranges", hold);
+        until_caught_up(&machine, hold);
+        until_assigned(&machine, hold);
         machine
     });
     bob.client(0)
@@ -211,6 +212,6 @@ fn two_moves_that_change_a_server_at_the_same_moment_both_succeed() {
         }
     });
 
-    until_field(&ann, "ranges_held", "0");
-    until_field(&bob, "ranges_held", "0,1,2");
+    until_held(&ann, "0");
+    until_held(&bob, "0,1,2");
 }

@@ -5,7 +5,7 @@ use std::fs;
 
 use quipu_testkit::{Client, temp_dir, wait_for};
 
-use super::{ITEMS, Ledger, expect_exit, split, until_field, until_reply};
+use super::{ITEMS, Ledger, expect_exit, split, until_assigned, until_caught_up, until_reply};
 use crate::check_concurrently;
 use crate::nats::Nats;
 use crate::ranges::{KEYS, Machine, cluster_call};
@@ -262,8 +262,8 @@ fn a_server_with_the_old_layout_cannot_rejoin() {
         .until_logged("waiting for the data of this range");
     ann.restart_with(&format!("--site ann --hold 0-1 {new}"));
     bob.restart_with(&format!("--site bob --hold 4-5 {new}"));
-    until_field(&cem, "ranges_caught_up", "5");
-    until_field(&ann, "machine_ranges", "0,1,2,3");
+    until_caught_up(&cem, "5");
+    until_assigned(&ann, "0,1,2,3");
     ledger.check(cem.port);
 }
 
@@ -360,7 +360,7 @@ fn servers_with_locks_are_split_after_a_simultaneous_stop() {
         let log = nats.option();
         let machines = ["ann", "bob", "cem"].map(|name| {
             let machine = Machine::start(&format!("--site {name} --ranges 3 {failover} {log}"));
-            until_field(&machine, "ranges_caught_up", "0,1,2");
+            until_caught_up(&machine, "0,1,2");
             machine
         });
         for key in KEYS {
@@ -385,13 +385,13 @@ fn servers_with_locks_are_split_after_a_simultaneous_stop() {
 fn a_split_is_refused_if_no_machine_has_some_range() {
     let nats = Nats::start();
     let mut ann = Machine::holding(&nats, "ann", "0-1");
-    until_field(&ann, "ranges_caught_up", "0,1");
+    until_caught_up(&ann, "0,1");
     ann.stop();
 
     let line = format!("split --data data --ranges 6 {}", nats.option());
     expect_exit(&ann, &line, 254, "have the ranges 2:");
     ann.restart();
-    until_field(&ann, "ranges_caught_up", "0,1");
+    until_caught_up(&ann, "0,1");
 }
 
 #[test]

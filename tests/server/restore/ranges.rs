@@ -5,7 +5,7 @@ use std::fs;
 use quipu_testkit::{Proxy, wait_for};
 
 use super::files_under;
-use crate::growth::{expect_exit, until_field, until_reply};
+use crate::growth::{expect_exit, until_assigned, until_caught_up, until_reply};
 use crate::nats::Nats;
 use crate::ranges::{KEYS, Machine, cluster_call};
 use crate::run_quipu;
@@ -17,8 +17,8 @@ fn lost_cluster() -> [Machine; 2] {
     let nats = Nats::start();
     let mut machines = [("ann", "0,1"), ("bob", "1,2")].map(|(name, hold)| {
         let machine = Machine::holding(&nats, name, hold);
-        until_field(&machine, "ranges_caught_up", hold);
-        until_field(&machine, "machine_ranges", hold);
+        until_caught_up(&machine, hold);
+        until_assigned(&machine, hold);
         machine
     });
     for key in KEYS {
@@ -61,7 +61,7 @@ fn start(machine: &mut Machine, nats: &Nats, name: &str, hold: &str) {
         "--site {name} --ranges 3 --hold {hold} {}",
         nats.option()
     ));
-    until_field(machine, "ranges_caught_up", hold);
+    until_caught_up(machine, hold);
 }
 
 fn doctor(machine: &Machine) -> (Option<i32>, String) {
@@ -121,7 +121,7 @@ fn machines_with_a_common_range_are_restored_as_one_cluster() {
     ));
     bob.process.until_logged("range 1 was skipped");
     start(&mut ann, &nats, "ann", "0,1");
-    until_field(&bob, "ranges_caught_up", "1,2");
+    until_caught_up(&bob, "1,2");
     for machine in [&ann, &bob] {
         expect_counts(machine);
         assert!(!doctor(machine).1.contains(PARTIAL));
@@ -156,7 +156,7 @@ fn a_range_counts_as_missing_until_its_server_has_fetched_all_of_it() {
     proxy.set_target(nats.port);
     let log = Nats::option_at(proxy.port);
     let mut bob = Machine::start(&format!("--site bob --ranges 3 --hold 0 {log}"));
-    until_field(&bob, "ranges_caught_up", "0");
+    until_caught_up(&bob, "0");
 
     proxy.shape(0, Some(100_000));
     bob.client(0).expect(&[("CONFIG SET hold 0,1", "+OK")]);
@@ -186,7 +186,7 @@ fn a_range_counts_as_missing_until_its_server_has_fetched_all_of_it() {
 
     proxy.shape(0, None);
     bob.restart();
-    until_field(&bob, "ranges_caught_up", "0,1");
+    until_caught_up(&bob, "0,1");
     expect_exit(&bob, "backup late --data data", 0, "lacks the ranges 2.");
 }
 

@@ -10,6 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use quipu_server::info::{Connectivity, ServerStatus};
 use quipu_server::{Location, Remote, RemoteConnection};
 use tokio::sync::watch;
 
@@ -444,20 +445,9 @@ fn fetch_content(connection: &mut RemoteConnection) -> io::Result<Content> {
     let ttl_ms = number(&call("PTTL lock")?);
     let lock = holder.map(|holder| (holder, u64::try_from(ttl_ms).unwrap_or(0).div_ceil(1000)));
 
-    let info = call("INFO replication")?.concat();
-    let field = |name: &str| {
-        info.lines()
-            .find_map(|line| line.strip_prefix(name))
-            .unwrap_or_default()
-    };
-    let home = field("home_leader:").to_owned();
-    let term = field("home_term:").parse().unwrap_or(0);
-    let voters = field("home_voters:").split_terminator(',').count();
-    let up_to_date = info
-        .lines()
-        .filter(|line| line.contains(",link=up,lag_bytes=0,"));
-    let up_to_date = up_to_date
-        .filter_map(|line| Some(line.split_once("name=")?.1.split_once(',')?.0.to_owned()));
+    let status: ServerStatus = call("INFO")?.concat().parse()?;
+    let peers = status.peers.into_iter();
+    let up_to_date = peers.filter(|peer| peer.link == Connectivity::Up && peer.lag_bytes == 0);
 
     Ok(Content {
         likes,
@@ -465,10 +455,11 @@ fn fetch_content(connection: &mut RemoteConnection) -> io::Result<Content> {
         total_stock: part(1),
         own_stock: part(3),
         lock,
-        home,
-        term,
-        voters,
-        up_to_date: up_to_date.collect(),
+        home: status.home_leader.unwrap_or_default(),
+        // There is no term before the first election.
+        term: status.home_term.unwrap_or(0),
+        voters: status.home_voters.len(),
+        up_to_date: up_to_date.map(|peer| peer.name).collect(),
     })
 }
 

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_server::info::{ClockStatus, Connectivity, ServerStatus};
 use quipu_server::migration::OK_WITH_WARNING;
+use quipu_server::{Policy, SpaceLevel};
 
 use super::report::Finding;
 use super::report::Severity::{Note, Unknown, Warning};
@@ -16,7 +18,7 @@ const MAX_LAG: u64 = 10_000_000;
 const MAX_SKEW_MS: u64 = 1000;
 
 /// The number of recent leader changes that is reported. A rolling restart causes fewer.
-const UNSTABLE_LEADER_CHANGES: u64 = 6;
+const UNSTABLE_LEADER_CHANGES: usize = 6;
 
 /// Returns the findings about the state of the cluster.
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
@@ -51,7 +53,7 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
 /// Reports the forgotten sites for which the WAL can fill a disk.
 fn forgotten_early(survey: &Survey) -> Option<Finding> {
     let sites = survey.sites.iter();
-    let mut lists = sites.map(|site| site.text("forgotten_before_format_9"));
+    let mut lists = sites.map(|site| site.info.forgotten_before_format_9.join(","));
     let names = lists.find(|names| !names.is_empty())?;
 
     let summary = format!("these sites were forgotten during an upgrade, and may return: {names}");
@@ -63,7 +65,10 @@ fn forgotten_early(survey: &Survey) -> Option<Finding> {
 
 /// Reports the sites for which the cluster keeps writing an older format.
 fn legacy_format(survey: &Survey) -> Option<Finding> {
-    let mut lists = survey.sites.iter().map(|site| site.text("format_kept_for"));
+    let mut lists = survey
+        .sites
+        .iter()
+        .map(|site| site.info.format_kept_for.join(","));
     let names = lists.find(|names| !names.is_empty())?;
 
     let summary = format!("the cluster keeps an older format for {names}");
@@ -107,26 +112,26 @@ fn observers(survey: &Survey) -> impl Iterator<Item = &SiteStatus> {
 }
 
 fn home_problems(survey: &Survey) -> Vec<Finding> {
-    listed_problems(observers(survey), "home_problem", "home")
+    listed_problems(observers(survey), |info| &info.home_problem, "home")
 }
 
 fn shared_log_risks(survey: &Survey) -> Vec<Finding> {
-    listed_problems(survey.sites.iter(), "shared_log_warnings", "shared-log")
+    listed_problems(
+        survey.sites.iter(),
+        |info| &info.shared_log_warnings,
+        "shared-log",
+    )
 }
 
 /// Reports each problem in a field of `INFO` once, with the sites that see it.
 fn listed_problems<'a>(
     sites: impl Iterator<Item = &'a SiteStatus>,
-    field: &str,
+    field: fn(&ServerStatus) -> &[String],
     check: &'static str,
 ) -> Vec<Finding> {
     let mut problems: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for site in sites {
-        for problem in site
-            .text(field)
-            .split("; ")
-            .filter(|problem| !problem.is_empty())
-        {
+        for problem in field(&site.info) {
             problems.entry(problem).or_default().push(site.name());
         }
     }
@@ -147,7 +152,7 @@ fn fixed_home(survey: &Survey) -> Option<Finding> {
     let site = survey
         .sites
         .iter()
-        .find(|site| site.is_set("home_electable"))?;
+        .find(|site| site.info.home_electable == Some(true))?;
     let detail = "If it crashes, locks, pops and scripts fail until it restarts or an operator moves it. An \
                   elected home fails over by itself, for a round trip and an fsync in each decision:";
     let mut finding = Finding::new(Note, "failover", "the home is fixed".to_owned(), detail);
@@ -160,7 +165,7 @@ fn unstable_leader(survey: &Survey) -> Option<Finding> {
     let changes = survey
         .sites
         .iter()
-        .map(|site| site.number("home_recent_leader_changes"))
+        .filter_map(|site| site.info.home_recent_leader_changes)
         .max()?;
     if changes < UNSTABLE_LEADER_CHANGES {
         return None;
@@ -176,9 +181,9 @@ fn unstable_leader(survey: &Survey) -> Option<Finding> {
 fn missing_links(survey: &Survey) -> Vec<Finding> {
     let mut missing: BTreeMap<&str, (BTreeSet<&str>, u64)> = BTreeMap::new();
     // A read replica needs no links.
-    for site in observers(survey).filter(|site| !site.is_set("slave_read_only")) {
-        for link in site.links().filter(|link| !link.is_up) {
-            let (sites, lag) = missing.entry(link.to).or_default();
+    for site in observers(survey).filter(|site| !site.is_read_replica()) {
+        for link in site.peers(Connectivity::Down) {
+            let (sites, lag) = missing.entry(&link.name).or_default();
             sites.insert(site.name());
             *lag = link.lag_bytes.max(*lag);
         }
@@ -204,8 +209,8 @@ fn missing_links(survey: &Survey) -> Vec<Finding> {
 }
 
 fn lagging_peers(site: &SiteStatus) -> impl Iterator<Item = Finding> {
-    site.links().filter(|link| link.is_up && link.lag_bytes > MAX_LAG).map(|link| {
-        let summary = format!("{} is {} behind {}", link.to, format_size(link.lag_bytes), site.name());
+    site.peers(Connectivity::Up).filter(|link| link.lag_bytes > MAX_LAG).map(|link| {
+        let summary = format!("{} is {} behind {}", link.name, format_size(link.lag_bytes), site.name());
         let detail = "Its reads are stale, and races are more likely. If the lag stays, the network or its \
                       disk cannot keep up with the writes.";
         Finding::new(Warning, "lag", summary, detail)
@@ -215,18 +220,15 @@ fn lagging_peers(site: &SiteStatus) -> impl Iterator<Item = Finding> {
 /// Reports the absent members that lack more than half of the WAL that a site may retain. Their lag grows steadily,
 /// whereas the retained WAL grows only with each snapshot, and can pass its limit in one step.
 fn retention_near_limit(site: &SiteStatus) -> impl Iterator<Item = Finding> {
-    let limit = site
-        .text("log_retention_limit_bytes")
-        .parse()
-        .unwrap_or(u64::MAX);
+    let limit = site.info.log_retention_limit_bytes.unwrap_or(u64::MAX);
     let links = site
-        .links()
-        .filter(move |link| !link.is_up && link.lag_bytes > limit / 2);
+        .peers(Connectivity::Down)
+        .filter(move |link| link.lag_bytes > limit / 2);
 
     links.map(move |link| {
         let summary = format!(
             "{} lacks {} of the write-ahead log of {}, which keeps at most {} for it",
-            link.to,
+            link.name,
             format_size(link.lag_bytes),
             site.name(),
             format_size(limit)
@@ -261,21 +263,22 @@ fn clock_skew(survey: &Survey) -> Option<Finding> {
 /// Reports what a site itself has found about its clock and those of its peers.
 fn wrong_clock(site: &SiteStatus) -> Option<Finding> {
     let name = site.name();
-    let (severity, summary) = match (site.text("clock_status"), site.text("clock_wrong_at")) {
-        ("wrong", _) => (
+    let others = site.info.clock_wrong_at.join(",");
+    let (severity, summary) = match (site.info.clock_status, others.as_str()) {
+        (Some(ClockStatus::Wrong), _) => (
             Warning,
             format!(
                 "the clock of {name} is off by {} ms",
-                site.text("clock_skew_ms")
+                site.info.clock_skew_ms?
             ),
         ),
         // A new site has nobody to compare with. `loading` reports the cause.
-        ("unverified", _) if site.is_set("loading") => return None,
-        ("unverified", _) => (
+        (Some(ClockStatus::Unverified), _) if site.info.loading => return None,
+        (Some(ClockStatus::Unverified), _) => (
             Warning,
             format!("{name} could not compare its clock with that of another site"),
         ),
-        (_, "") if site.number("clock_faults") == 0 => return None,
+        (_, "") if site.info.clock_faults? == 0 => return None,
         (_, "") => (Note, format!("the clock of {name} was wrong earlier")),
         (_, others) => (Warning, format!("{name} finds the clock of {others} wrong")),
     };
@@ -287,12 +290,12 @@ fn wrong_clock(site: &SiteStatus) -> Option<Finding> {
 
 fn disk_errors(site: &SiteStatus) -> Option<Finding> {
     let name = site.name();
-    let summary = match site.text("log_problem") {
+    let summary = match &site.info.log_problem {
         // `low_disk_space` reports this.
-        _ if site.text("disk_status") == "full" => return None,
-        "" if site.number("disk_errors") == 0 => return None,
-        "" => format!("the disk of {name} has reported errors"),
-        problem => {
+        _ if site.info.disk_status == Some(SpaceLevel::Full) => return None,
+        None if site.info.disk_errors? == 0 => return None,
+        None => format!("the disk of {name} has reported errors"),
+        Some(problem) => {
             format!("{name} rejects writes, because it cannot write its write-ahead log: {problem}")
         }
     };
@@ -306,31 +309,28 @@ fn disk_errors(site: &SiteStatus) -> Option<Finding> {
 
 fn low_disk_space(site: &SiteStatus) -> Option<Finding> {
     let name = site.name();
-    let summary = match site.text("disk_status") {
-        "low" => format!(
+    let summary = match site.info.disk_status? {
+        SpaceLevel::Low => format!(
             "the disk of {name} has only {} left",
-            format_size(site.number("disk_free_bytes"))
+            format_size(site.info.disk_free_bytes?)
         ),
-        "full" => format!("{name} rejects writes, because its disk is full"),
-        _ => return None,
+        SpaceLevel::Full => format!("{name} rejects writes, because its disk is full"),
+        SpaceLevel::Ok => return None,
     };
 
     let detail = format!(
         "The site keeps a reserve of {} for snapshots and deletions, which commands that add data cannot use. \
          Enlarge the disk, delete keys or other files, reconnect the shared log if it is down, or \
          remove a lost site with `quipu forget`.",
-        format_size(site.number("disk_reserve_bytes"))
+        format_size(site.info.disk_reserve_bytes?)
     );
     Some(Finding::new(Warning, "disk", summary, &detail))
 }
 
 /// Reports two members that can generate the same stream ID.
 fn stream_id_collision(survey: &Survey) -> Option<Finding> {
-    let mut pairs = survey
-        .sites
-        .iter()
-        .map(|site| site.text("stream_id_collision"));
-    let (first, second) = pairs.find_map(|pair| pair.split_once(','))?;
+    let mut sites = survey.sites.iter();
+    let [first, second] = sites.find_map(|site| site.info.stream_id_collision.first_chunk())?;
 
     let summary = format!("{first} and {second} generate the same stream IDs");
     let detail = "Entries that both add to a stream at the same time can merge into one. If you use streams, \
@@ -339,7 +339,7 @@ fn stream_id_collision(survey: &Survey) -> Option<Finding> {
 }
 
 fn shared_log_problem(site: &SiteStatus) -> Option<Finding> {
-    let problem = site.info.get("shared_log_problem")?;
+    let problem = site.info.shared_log_problem.as_ref()?;
     let detail = "The site keeps serving, but does not replicate.";
     Some(Finding::new(
         Warning,
@@ -351,10 +351,9 @@ fn shared_log_problem(site: &SiteStatus) -> Option<Finding> {
 
 /// Reports a site without an eviction policy that uses over 90 % of `maxmemory`.
 fn low_memory(site: &SiteStatus) -> Option<Finding> {
-    let used = site.number("used_memory");
-    let limit = site.number("maxmemory");
-    let is_full =
-        limit > 0 && used > limit / 10 * 9 && site.text("maxmemory_policy") == "noeviction";
+    let used = site.info.used_memory;
+    let limit = site.info.maxmemory;
+    let is_full = limit > 0 && used > limit / 10 * 9 && site.info.maxmemory_policy == Policy::None;
     if !is_full {
         return None;
     }
@@ -371,13 +370,13 @@ fn low_memory(site: &SiteStatus) -> Option<Finding> {
 
 /// Reports a site whose IDs wait for other sites. That is a warning once its memory has no room for them to double.
 fn growing_ids(site: &SiteStatus) -> Option<Finding> {
-    let awaited = Some(site.text("ids_kept_for")).filter(|names| !names.is_empty())?;
-    let ids = site.number("used_memory_ids");
-    let limit = match site.number("maxmemory") {
-        0 => site.number("total_system_memory"),
+    let awaited = Some(site.info.ids_kept_for.join(",")).filter(|names| !names.is_empty())?;
+    let ids = site.info.used_memory_ids?;
+    let limit = match site.info.maxmemory {
+        0 => site.info.total_system_memory?,
         limit => limit,
     };
-    let is_urgent = limit > 0 && site.number("used_memory") + ids > limit;
+    let is_urgent = limit > 0 && site.info.used_memory + ids > limit;
 
     let summary = format!(
         "{} keeps {} of IDs, and new ones wait for {awaited}",
@@ -396,7 +395,7 @@ fn growing_ids(site: &SiteStatus) -> Option<Finding> {
 
 /// Reports a site that cannot order the messages of Pub/Sub channels in strong mode.
 fn weakened_channels(site: &SiteStatus) -> Option<Finding> {
-    if site.number("pubsub_weakened") == 0 {
+    if site.info.pubsub_weakened? == 0 {
         return None;
     }
 
@@ -408,14 +407,10 @@ fn weakened_channels(site: &SiteStatus) -> Option<Finding> {
 
 /// Reports the first omission of a running or finished migration from Redis.
 fn incomplete_migration(site: &SiteStatus) -> Option<Finding> {
-    let ended = site
-        .text("last_master_result")
-        .strip_prefix(OK_WITH_WARNING);
-    let omission = site
-        .info
-        .get("master_left_out0")
-        .map(String::as_str)
-        .or(ended)?;
+    let result = site.info.last_master_result.as_deref();
+    let ended = result.and_then(|result| result.strip_prefix(OK_WITH_WARNING));
+    let running = site.info.master_left_out.first().map(String::as_str);
+    let omission = running.or(ended)?;
 
     let summary = format!(
         "the data that {} has replicated from Redis is incomplete",
@@ -426,12 +421,13 @@ fn incomplete_migration(site: &SiteStatus) -> Option<Finding> {
 }
 
 fn loading(site: &SiteStatus) -> Option<Finding> {
-    if !site.is_set("loading") {
+    if !site.info.loading {
         return None;
     }
 
-    if let Some(addresses) = site.info.get("bootstrap_awaits") {
-        let summary = format!("{} waits for {}", site.name(), addresses.replace(',', ", "));
+    if !site.info.bootstrap_awaits.is_empty() {
+        let addresses = site.info.bootstrap_awaits.join(", ");
+        let summary = format!("{} waits for {addresses}", site.name());
         let detail = "New sites form their cluster once every address in `peer` has answered. Start a site at each, \
                       with the same list, secret and CA. Until then, commands fail with LOADING.";
         return Some(Finding::new(Warning, "loading", summary, detail));

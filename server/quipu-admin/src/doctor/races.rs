@@ -50,8 +50,8 @@ pub(super) fn check(survey: &Survey, ignored: &[String]) -> Vec<Finding> {
 
     let is_sampling = |site: &SiteStatus| {
         let listed: u64 = site.races.iter().map(|race| race.count).sum();
-        site.number("races_unchecked_changes") > 0
-            || site.gaps.is_empty() && listed < site.number("total_races")
+        site.info.races_unchecked_changes > Some(0)
+            || site.gaps.is_empty() && Some(listed) < site.info.total_races
     };
     if let Some(sites) = survey.names_where(is_sampling) {
         let summary = format!("the races at {sites} are a sample");

@@ -1,5 +1,7 @@
 //! Findings about the ranges of a sharded cluster.
 
+use quipu_server::format_ranges;
+
 use super::report::Finding;
 use super::report::Severity::Warning;
 use super::survey::{SiteStatus, Survey};
@@ -18,15 +20,15 @@ fn unserved_slots(survey: &Survey) -> Option<Finding> {
     let site = survey
         .sites
         .iter()
-        .max_by_key(|site| site.number("slots_unserved"))?;
-    let slots @ 1.. = site.number("slots_unserved") else {
+        .max_by_key(|site| site.info.slots_unserved)?;
+    let Some(slots @ 1..) = site.info.slots_unserved else {
         return None;
     };
 
-    let ranges = site.text("ranges_unserved");
+    let ranges = format_ranges(site.info.ranges_unserved.iter().flatten());
     let summary = format!("{slots} slots have no server: the ranges {ranges}");
-    let cure = match site.text("machines_missing") {
-        _ if site.info.contains_key("shared_log_problem") => {
+    let cure = match site.info.machines_missing.join(",").as_str() {
+        _ if site.info.shared_log_problem.is_some() => {
             "Repair its connection to NATS first, through which it finds the other servers"
                 .to_owned()
         }
@@ -43,8 +45,8 @@ fn unserved_slots(survey: &Survey) -> Option<Finding> {
 }
 
 fn unrecorded_assignment(site: &SiteStatus) -> Option<Finding> {
-    let problem = site.info.get("assignment_problem")?;
-    let detail = if site.text("assignment_denied") == "0" {
+    let problem = site.info.assignment_problem.as_ref()?;
+    let detail = if site.info.assignment_denied == Some(false) {
         "No range can move to or from this server. Check that NATS works, and has room for the stream NAME-layout."
     } else {
         "A replacement of this machine would not get the ranges that were moved to it. Check that NATS allows the stream \

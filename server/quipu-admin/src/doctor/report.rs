@@ -133,9 +133,9 @@ impl<'a> Report<'a> {
                 "name": site.name(),
                 "address": site.address,
                 "answered": true,
-                "clock": site.text("clock_status"),
+                "clock": text_of(site.info.clock_status),
                 "lag_bytes": self.lag_of(site),
-                "races": site.number("total_races"),
+                "races": site.info.total_races.unwrap_or(0),
             })
         });
 
@@ -196,9 +196,9 @@ impl<'a> Report<'a> {
                 [
                     site.name(),
                     &site.address,
-                    site.text("clock_status"),
+                    &text_of(site.info.clock_status),
                     &lag,
-                    site.text("total_races"),
+                    &text_of(site.info.total_races),
                 ]
                 .map(printable),
             );
@@ -228,13 +228,18 @@ impl<'a> Report<'a> {
 
     /// Returns the largest replication lag of a site behind any other, in bytes.
     fn lag_of(&self, site: &SiteStatus) -> u64 {
-        let links = self.survey.sites.iter().flat_map(SiteStatus::links);
-        links
-            .filter(|link| link.to == site.name())
-            .map(|link| link.lag_bytes)
+        let peers = self.survey.sites.iter().flat_map(|it| &it.info.peers);
+        peers
+            .filter(|peer| peer.name == site.name())
+            .map(|peer| peer.lag_bytes)
             .max()
             .unwrap_or(0)
     }
+}
+
+/// Returns the text of a value, or an empty one if the site has not reported it.
+fn text_of(value: Option<impl ToString>) -> String {
+    value.map(|it| it.to_string()).unwrap_or_default()
 }
 
 /// Returns a number with a noun in the singular or the plural.

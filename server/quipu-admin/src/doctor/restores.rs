@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quipu_server::{format_ranges, numbers};
+use quipu_server::format_ranges;
 
 use super::report::Finding;
 use super::report::Severity::{Note, Warning};
@@ -13,23 +13,20 @@ const WARNING_PERIOD: u64 = 7 * 24 * 3600;
 
 /// Reports the served ranges that were left out when others were restored as a new cluster.
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
-    let sites_with = |field| {
-        survey
-            .sites
-            .iter()
-            .filter(move |site| site.info.contains_key::<str>(field))
-    };
-    // Earlier releases do not say which of their ranges were restored.
-    let ranges = |field| -> BTreeSet<u16> {
-        sites_with("ranges_restored")
-            .filter_map(|site| numbers(site.text(field)))
-            .flatten()
-            .collect()
-    };
+    let (mut restored, mut served) = (BTreeSet::new(), BTreeSet::new());
+    for site in &survey.sites {
+        // Earlier releases do not say which of their ranges were restored.
+        if let Some(ranges) = &site.info.ranges_restored {
+            restored.extend(ranges.iter().copied());
+            served.extend(site.info.ranges_caught_up.iter().flatten().copied());
+        }
+    }
 
-    let restored = ranges("ranges_restored");
-    let left_out = &ranges("ranges_caught_up") - &restored;
-    let ages = sites_with("restore_age_seconds").map(|site| site.number("restore_age_seconds"));
+    let left_out = &served - &restored;
+    let ages = survey
+        .sites
+        .iter()
+        .filter_map(|site| site.info.restore_age_seconds);
     let Some(age) = ages.min().filter(|_| !left_out.is_empty()) else {
         return Vec::new();
     };

@@ -2,26 +2,30 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_server::info::{Connectivity, RouteInfo, RouteState};
+
 use super::report::Finding;
 use super::report::Severity::{Note, Warning};
-use super::survey::{Survey, subfield};
+use super::survey::Survey;
 
 /// The address that a server reports for its route to NATS.
 const SHARED_LOG: &str = "shared-log";
 
 /// Reports each failure once, with all servers that have it.
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
-    let mut sources: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    let mut sources: BTreeMap<&RouteInfo, BTreeSet<&str>> = BTreeMap::new();
     for site in &survey.sites {
-        for route in (0..site.info.len()).map_while(|index| site.info.get(&format!("route{index}")))
-        {
+        for route in &site.info.routes {
             // A site that is down has its own findings.
-            let to = subfield(route, "to");
-            let is_down = site.links().any(|link| link.to == to && !link.is_up)
-                && survey.unanswered.iter().any(|silent| silent.name == to);
+            let is_down = site
+                .peers(Connectivity::Down)
+                .any(|peer| peer.name == route.to)
+                && survey
+                    .unanswered
+                    .iter()
+                    .any(|silent| silent.name == route.to);
             // So has a lost connection to the shared log.
-            let is_disconnected =
-                subfield(route, "address") == SHARED_LOG && site.lacks_shared_log();
+            let is_disconnected = route.address == SHARED_LOG && site.lacks_shared_log();
             if !is_down && !is_disconnected {
                 sources.entry(route).or_default().insert(site.server_name());
             }
@@ -34,17 +38,21 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
         .collect()
 }
 
-fn finding(route: &str, sources: BTreeSet<&str>) -> Option<Finding> {
-    let [to, address, status, problem] =
-        ["to", "address", "status", "problem"].map(|name| subfield(route, name));
+fn finding(route: &RouteInfo, sources: BTreeSet<&str>) -> Option<Finding> {
+    let RouteInfo {
+        to,
+        address,
+        status,
+        problem,
+    } = route;
     let (severity, consequence) = match status {
-        "broken" if to == address => (
+        RouteState::Broken if to == address => (
             Warning,
             "Published messages and HTTP requests need this route",
         ),
-        "broken" => (Warning, "New links need this route"),
-        "one_way" => (Note, "The sites are linked, which needs only one direction"),
-        _ => return None,
+        RouteState::Broken => (Warning, "New links need this route"),
+        RouteState::OneWay => (Note, "The sites are linked, which needs only one direction"),
+        RouteState::Ok | RouteState::Unknown => return None,
     };
 
     let sources = Vec::from_iter(sources).join(", ");

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_server::Mode;
+use quipu_server::info::{Connectivity, DriftInfo};
+use quipu_server::{Fsync, Mode, Policy};
 
 use super::report::Finding;
 use super::report::Severity::{self, Note, Warning};
-use super::survey::{SiteStatus, Survey, subfield};
+use super::survey::{SiteStatus, Survey};
 
 /// A check that runs on each site's settings, and yields one finding for all sites that fail it.
 struct SettingRule {
@@ -24,8 +25,8 @@ const RULES: &[SettingRule] = &[
         severity: Warning,
         check: "password",
         applies: |site, _| {
-            (is_public(site) || site.is_set("public_http"))
-                && site.number("users_without_password") > 0
+            (is_public(site) || site.info.public_http == Some(true))
+                && site.info.users_without_password > Some(0)
         },
         summary: "other machines can log in without a password at",
         detail: "Set --requirepass, and give a password to each user that ACL LIST shows with nopass.",
@@ -33,7 +34,7 @@ const RULES: &[SettingRule] = &[
     SettingRule {
         severity: Warning,
         check: "secret",
-        applies: |site, _| is_public(site) && !site.is_set("cluster_secret"),
+        applies: |site, _| is_public(site) && site.info.cluster_secret == Some(false),
         summary: "there is a public address and no cluster secret at",
         detail: "Any program that reaches the address can join the cluster, and read and change all data. \
                  Give all sites the same --secret.",
@@ -42,10 +43,12 @@ const RULES: &[SettingRule] = &[
         severity: Note,
         check: "tls",
         applies: |site, _| {
-            let has_plain_link = site.links().any(|link| link.is_up && link.is_plain);
+            let has_plain_link = site
+                .peers(Connectivity::Up)
+                .any(|peer| peer.tls == Some(false));
             is_public(site)
-                && (!site.is_set("tls_certificate")
-                    || has_plain_link && site.text("shared_log").is_empty())
+                && (site.info.tls_certificate == Some(false)
+                    || has_plain_link && site.info.shared_log.is_none())
         },
         summary: "connections from other machines are not encrypted at",
         detail: "Unless the network is private, set --tls-cert-file, --tls-key-file and --tls-cluster yes.",
@@ -53,7 +56,7 @@ const RULES: &[SettingRule] = &[
     SettingRule {
         severity: Warning,
         check: "fsync",
-        applies: |site, _| site.text("fsync") == "no",
+        applies: |site, _| site.info.fsync == Some(Fsync::No),
         summary: "the write-ahead log is never synced at",
         detail: "A power failure loses all acknowledged writes that the kernel has not flushed and no other \
                  site has. Set --fsync everysec or always.",
@@ -62,7 +65,7 @@ const RULES: &[SettingRule] = &[
         severity: Note,
         check: "fsync",
         applies: |site, survey| {
-            site.text("fsync") == "everysec" && is_home(site) && has_locks(survey)
+            site.info.fsync == Some(Fsync::Everysec) && is_home(site) && has_locks(survey)
         },
         summary: "decisions are synced only once a second at",
         detail: "This site is a home. After a power failure, a lock or a job can be handed out again. \
@@ -97,21 +100,25 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
 
 /// Reports each difference between settings and the truth once, with the servers that have found it.
 pub(super) fn drift(survey: &Survey) -> Vec<Finding> {
-    let mut servers: BTreeMap<[&str; 3], Vec<&str>> = BTreeMap::new();
+    let mut servers: BTreeMap<&DriftInfo, Vec<&str>> = BTreeMap::new();
     for site in &survey.sites {
-        let drifts = (0..site.info.len()).map(|index| {
-            ["", "_problem", "_cure"].map(|part| site.text(&format!("drift{index}{part}")))
-        });
-        for drift in drifts.take_while(|[check, ..]| !check.is_empty()) {
+        for drift in &site.info.drifts {
             servers.entry(drift).or_default().push(site.server_name());
         }
     }
 
-    let finding = |([check, problem, cure], servers): ([&str; 3], Vec<&str>)| {
-        let mut finding = Finding::new(Warning, "drift", problem.to_owned(), cure);
+    let finding = |(drift, servers): (&DriftInfo, Vec<&str>)| {
+        let DriftInfo {
+            check,
+            problem,
+            cure,
+        } = drift;
+        let mut finding = Finding::new(Warning, "drift", problem.clone(), cure);
         let reporters = format!("Reported by {}.", servers.join(", "));
         finding.details.push(reporters);
-        finding.fields.insert("subject".to_owned(), check.into());
+        finding
+            .fields
+            .insert("subject".to_owned(), check.as_str().into());
 
         // The server cannot know the address and the login with which it is reached.
         let arguments = cure
@@ -131,13 +138,13 @@ fn unprotected_queues(survey: &Survey) -> Option<Finding> {
     for site in survey
         .sites
         .iter()
-        .filter(|site| site.is_set("home_elected"))
+        .filter(|site| site.info.home_elected == Some(true))
     {
-        let queues =
-            (0..site.info.len()).map_while(|index| site.info.get(&format!("queue{index}")));
         keys.extend(
-            queues
-                .map(|queue| subfield(queue, "key"))
+            site.info
+                .queues
+                .iter()
+                .map(|queue| queue.key.as_str())
                 .filter(|key| site.mode_of(key).1 == Mode::Decisions),
         );
     }
@@ -170,7 +177,7 @@ fn evicted_locks(survey: &Survey) -> Option<Finding> {
 
     // An `allkeys` policy also evicts keys without a TTL.
     let evicts_all =
-        |site: &SiteStatus| evicts(site) && site.text("maxmemory_policy").starts_with("allkeys");
+        |site: &SiteStatus| evicts(site) && matches!(site.info.maxmemory_policy, Policy::All(_));
     let (severity, detail) = if survey.sites.iter().any(evicts_all) {
         (
             Warning,
@@ -196,12 +203,11 @@ fn evicted_locks(survey: &Survey) -> Option<Finding> {
 fn unequal_memory(survey: &Survey) -> Option<Finding> {
     // Read replicas and witnesses evict nothing, and servers of different ranges have different data.
     let is_comparable = |site: &&SiteStatus| {
-        !site.is_set("slave_read_only") && !site.is_witness() && !site.is_set("cluster_enabled")
+        !site.is_read_replica() && !site.is_witness() && !site.info.cluster_enabled
     };
     let sites = survey.names_where(|site| {
-        let keeps_more = |other: &SiteStatus| {
-            !evicts(other) || other.number("maxmemory") > site.number("maxmemory")
-        };
+        let keeps_more =
+            |other: &SiteStatus| !evicts(other) || other.info.maxmemory > site.info.maxmemory;
         evicts(site)
             && is_comparable(&site)
             && survey.sites.iter().filter(is_comparable).any(keeps_more)
@@ -214,29 +220,24 @@ fn unequal_memory(survey: &Survey) -> Option<Finding> {
 }
 
 fn is_public(site: &SiteStatus) -> bool {
-    site.is_set("public_address")
+    site.info.public_address == Some(true)
 }
 
 /// Returns true if a site is the home of some keys, and has peers.
 fn is_home(site: &SiteStatus) -> bool {
-    let mut homes = (0..site.info.len()).map_while(|index| site.info.get(&format!("home{index}")));
-    site.links().next().is_some() && homes.any(|home| subfield(home, "site") == site.name())
+    let mut homes = site.info.homes.iter();
+    !site.info.peers.is_empty() && homes.any(|home| home.site == site.name())
 }
 
 fn evicts(site: &SiteStatus) -> bool {
-    site.number("maxmemory") > 0 && site.text("maxmemory_policy") != "noeviction"
+    site.info.maxmemory > 0 && site.info.maxmemory_policy != Policy::None
 }
 
 /// Returns true if the clients of any site have run one of [`LOCKS_AND_QUEUES`]. Any script counts, unless it was
 /// called by a read-only command such as `EVAL_RO`.
 fn has_locks(survey: &Survey) -> bool {
-    let mut fields = LOCKS_AND_QUEUES
-        .split_whitespace()
-        .map(|command| format!("cmdstat_{command}"));
-    fields.any(|field| {
-        survey
-            .sites
-            .iter()
-            .any(|site| site.info.contains_key(&field))
+    LOCKS_AND_QUEUES.split_whitespace().any(|command| {
+        let mut sites = survey.sites.iter();
+        sites.any(|site| site.info.called_commands.contains(command))
     })
 }

@@ -1,12 +1,12 @@
 //! Queries all sites of a cluster for `quipu doctor`, and parses their replies into a [`Survey`].
 
-use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeInclusive;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-use quipu_server::{Mode, RaceKind};
+use quipu_server::info::{Connectivity, PeerInfo, ServerStatus, StatusError};
+use quipu_server::{Mode, RaceKind, Role};
 
 use crate::connection::Access;
 use crate::error::AdminError;
@@ -39,7 +39,7 @@ pub(super) struct SilentSite {
 pub(super) struct SiteStatus {
     pub(super) address: String,
     /// The fields of `INFO`.
-    pub(super) info: BTreeMap<String, String>,
+    pub(super) info: ServerStatus,
     /// The lower and upper bound of the site's clock at the start of the survey, in milliseconds since 1970.
     pub(super) clock: Option<RangeInclusive<u64>>,
     pub(super) races: Vec<RaceEntry>,
@@ -96,7 +96,7 @@ impl Survey {
                     if survey
                         .sites
                         .iter()
-                        .all(|known| known.text("run_id") != site.text("run_id"))
+                        .all(|known| known.info.run_id != site.info.run_id)
                     {
                         survey.sites.push(site);
                     }
@@ -224,52 +224,34 @@ impl SiteStatus {
         entry.map_or(("", Mode::default()), |(prefix, mode)| (prefix, *mode))
     }
 
-    /// Returns the status of a site that has only answered `INFO`.
-    pub(super) fn new(address: String, info: &str) -> Self {
-        let mut site = Self {
-            address,
-            ..Self::default()
-        };
-        site.add_info(info);
-        site
-    }
-
-    fn add_info(&mut self, info: &str) {
-        let fields = info.lines().filter_map(|line| line.split_once(':'));
-        self.info
-            .extend(fields.map(|(name, value)| (name.to_owned(), value.to_owned())));
-    }
-
     /// Queries a site for its `INFO`, members, modes and races. `start` is the start of the survey.
     fn fetch(access: &Access, start: Instant) -> io::Result<Self> {
         // A starting server shows its progress to anybody, and lets a login wait.
-        if let Some(Ok(info)) = access.anonymous().map(|it| it.call(&["INFO", "server"])) {
-            Self::new(access.address(), &info.concat()).check_started()?;
+        if let Some(Ok(info)) = access.anonymous().map(|it| it.call(&["INFO", "server"]))
+            && let Err(error @ StatusError::Starting { .. }) = info.concat().parse::<ServerStatus>()
+        {
+            return Err(error.into());
         }
 
         let elapsed = || u64::try_from((now() - start).as_millis()).unwrap_or(u64::MAX);
         let sent = elapsed();
-        let info = access.call(&["INFO", "everything"])?;
+        let everything = access.call(&["INFO", "everything"])?.concat();
         let received = elapsed();
 
-        let mut site = Self::new(access.address(), &info.concat());
-        site.check_started()?;
-        if site.text("quipu_version").is_empty() {
-            return Err(io::Error::new(
-                io::ErrorKind::InvalidData,
-                "the server is not Quipu",
-            ));
-        }
+        let mut site = Self {
+            address: access.address(),
+            info: everything.parse()?,
+            ..Self::default()
+        };
 
-        let time = site.number("server_time_usec") / 1000;
-        if time > 0 {
+        if let Some(time) = site.info.server_time_usec.map(|micros| micros / 1000) {
             // The site has read its clock between these two times.
             site.clock = Some(time.saturating_sub(received)..=time.saturating_sub(sent));
         }
 
         // The server probes its routes before it replies. Releases up to 0.1.5 reply with an empty text.
         let routes = site.call(access, &["INFO", "routes"])?;
-        site.add_info(&routes.concat());
+        site.info = (everything + &routes.concat()).parse()?;
         if site.is_witness() {
             // A witness has no keys, so it has no members, modes or races to ask for.
             return Ok(site);
@@ -281,21 +263,20 @@ impl SiteStatus {
                 site.add_other(name, address);
             }
         }
-        if site.is_set("cluster_enabled") {
+        if site.info.cluster_enabled {
             let nodes = site.call(access, &["CLUSTER", "NODES"])?.concat();
             let others = nodes.lines().filter(|node| !node.contains("myself"));
             for address in others.filter_map(|node| node.split([' ', '@']).nth(1)) {
                 site.add_other("", address);
             }
 
-            let distant = site.text("servers_of_other_regions").to_owned();
-            for address in distant.split_terminator(',') {
-                site.add_other("", address);
+            for address in site.info.servers_of_other_regions.clone() {
+                site.add_other("", &address);
             }
         }
 
         // Releases up to 0.1.5 lack the command.
-        if site.info.contains_key("stock_lost_units") {
+        if site.info.stock_lost_units.is_some() {
             site.lost_stock = LostUnits::parse(&site.call(access, &["QUIPU.LOST"])?);
         }
 
@@ -318,17 +299,6 @@ impl SiteStatus {
         Ok(site)
     }
 
-    /// Fails if the server still reads its data directory.
-    fn check_started(&self) -> io::Result<()> {
-        if self.is_set("loading") && self.text("run_id").is_empty() {
-            return Err(io::Error::other(format!(
-                "the server is starting, and has loaded {} % of its data",
-                self.text("loading_loaded_perc")
-            )));
-        }
-        Ok(())
-    }
-
     /// Sends a command. An error reply is recorded in `gaps`, and counts as an empty reply.
     fn call(&mut self, access: &Access, args: &[&str]) -> io::Result<Vec<String>> {
         access.call(args).or_else(|error| {
@@ -348,91 +318,46 @@ impl SiteStatus {
     }
 
     pub(super) fn name(&self) -> &str {
-        self.text("site")
+        &self.info.site
     }
 
     /// Returns the name, or the address of a sharded server, because the processes of one machine have the same name.
     pub(super) fn server_name(&self) -> &str {
-        if self.is_set("cluster_enabled") {
+        if self.info.cluster_enabled {
             &self.address
         } else {
             self.name()
         }
     }
 
-    /// Returns a field of `INFO`, or an empty text.
-    pub(super) fn text(&self, field: &str) -> &str {
-        self.info.get(field).map_or("", String::as_str)
-    }
-
-    /// Returns a number of `INFO`, or 0.
-    pub(super) fn number(&self, field: &str) -> u64 {
-        self.text(field).parse().unwrap_or(0)
-    }
-
-    /// Returns true if a field of `INFO` is 1.
-    pub(super) fn is_set(&self, field: &str) -> bool {
-        self.text(field) == "1"
-    }
-
     /// Returns true if the site has lost its shared log, or has not reached it yet.
     pub(super) fn lacks_shared_log(&self) -> bool {
-        !self.text("shared_log_problem").is_empty()
-            || subfield(self.text("shared_log"), "link") == "down"
+        let link = self.info.shared_log.as_ref().map(|log| log.link);
+        self.info.shared_log_problem.is_some() || link == Some(Connectivity::Down)
     }
 
     /// Returns false for an older Quipu, which has no `QUIPU.RACES`.
-    fn counts_races(&self) -> bool {
-        self.info.contains_key("total_races")
+    const fn counts_races(&self) -> bool {
+        self.info.total_races.is_some()
     }
 
     pub(super) fn is_witness(&self) -> bool {
-        self.text("site_role") == "witness"
+        self.info.site_role == Some(Role::Witness)
+    }
+
+    pub(super) fn is_read_replica(&self) -> bool {
+        self.info.slave_read_only == Some(true)
     }
 
     /// Returns the site's view of the elected home, in each range that has one.
     pub(super) fn elections(&self) -> Vec<Election> {
-        Election::parse(
-            &self
-                .info
-                .iter()
-                .map(|(name, value)| (&**name, &**value))
-                .collect::<Vec<_>>(),
-        )
+        Election::all_of(&self.info)
     }
 
-    /// Returns the site's view of the other members.
-    pub(super) fn links(&self) -> impl Iterator<Item = LinkStatus<'_>> {
-        let lines = (0..self.info.len()).map_while(|index| self.info.get(&format!("peer{index}")));
-        lines.map(|line| {
-            let part = |name| subfield(line, name);
-            let lag_bytes = part("lag_bytes").parse().unwrap_or(0);
-            LinkStatus {
-                to: part("name"),
-                is_up: part("link") == "up",
-                is_plain: part("tls") == "0",
-                lag_bytes,
-            }
-        })
+    /// Returns the other members to which the site's link is in this state.
+    pub(super) fn peers(&self, link: Connectivity) -> impl Iterator<Item = &PeerInfo> {
+        self.info.peers.iter().filter(move |peer| peer.link == link)
     }
-}
-
-/// One site's view of its link to another.
-pub(super) struct LinkStatus<'a> {
-    pub(super) to: &'a str,
-    pub(super) is_up: bool,
-    /// True if the link is not encrypted.
-    pub(super) is_plain: bool,
-    /// The bytes of the write-ahead log that the other site has not acknowledged.
-    pub(super) lag_bytes: u64,
-}
-
-/// Returns a value in a field of `INFO` such as `name=paris,link=up`, or an empty text.
-pub(super) fn subfield<'a>(field: &'a str, name: &str) -> &'a str {
-    field
-        .split(',')
-        .find_map(|part| part.strip_prefix(name)?.strip_prefix('='))
-        .unwrap_or_default()
 }
 
 /// Parses a site's reply to `QUIPU.RACES`. Skips unknown fields and kinds, which a later release may add.

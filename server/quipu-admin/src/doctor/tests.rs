@@ -5,13 +5,15 @@ use serde_json::Value;
 
 use super::diagnose;
 use super::survey::{SilentSite, SiteStatus, Survey, parse_races};
+use crate::testing::status_with;
 
 /// Returns a *survey*, the state that the sites report, for paris and tokyo. Spaces separate the fields of their
 /// `INFO`.
 fn survey(paris: &str, tokyo: &str) -> Survey {
-    let site = |name, info: &str| {
-        let info = format!("site:{name} maxmemory_policy:noeviction {info}").replace(' ', "\r\n");
-        SiteStatus::new("127.0.0.1:6379".to_owned(), &info)
+    let site = |name, info: &str| SiteStatus {
+        address: "127.0.0.1:6379".to_owned(),
+        info: status_with(&format!("site:{name} {info}")),
+        ..SiteStatus::default()
     };
     Survey {
         sites: vec![site("paris", paris), site("tokyo", tokyo)],
@@ -64,26 +66,32 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
     let cache = "maxmemory:100 maxmemory_policy:allkeys-lru";
     let volatile = "maxmemory:100 maxmemory_policy:volatile-lru cmdstat_evalsha:calls=1";
     let public = "public_address:1 cluster_secret:1 tls_certificate:1";
-    let home = "fsync:everysec home0:site=paris peer0:name=tokyo,link=up";
+    let drift = "drift0:modes drift0_problem:differ drift0_cure:";
+    let space = "disk_free_bytes:1 disk_reserve_bytes:1";
+    let home = "fsync:everysec home0:site=paris,status=up peer0:name=tokyo,link=up,lag_bytes=0,last_heard_ms=0";
     for (paris, tokyo, expected) in [
         (
-            "peer0:name=tokyo,link=up,lag_bytes=900 clock_status:ok users_without_password:1",
+            "peer0:name=tokyo,link=up,lag_bytes=900,last_heard_ms=0 clock_status:ok users_without_password:1",
             "",
             "",
         ),
         (
-            "peer0:name=tokyo,link=up,lag_bytes=90000000",
+            "peer0:name=tokyo,link=up,lag_bytes=90000000,last_heard_ms=0",
             "",
             "warning lag",
         ),
         (
-            "peer0:name=oslo,link=down",
-            "peer0:name=oslo,link=down",
+            "peer0:name=oslo,link=down,lag_bytes=0,last_heard_ms=0",
+            "peer0:name=oslo,link=down,lag_bytes=0,last_heard_ms=0",
             "warning link",
         ),
-        ("peer0:name=oslo,link=down slave_read_only:1", "", ""),
+        (
+            "peer0:name=oslo,link=down,lag_bytes=0,last_heard_ms=0 slave_read_only:1",
+            "",
+            "",
+        ),
         ("home_problem:gone", "home_problem:gone", "warning home"),
-        ("drift0:modes", "drift0:modes", "warning drift"),
+        (drift, drift, "warning drift"),
         ("loading:1 clock_status:unverified", "", "warning loading"),
         ("home_electable:1", "home_electable:1", "note failover"),
         ("home_recent_leader_changes:3", "", ""),
@@ -105,7 +113,7 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
             "",
             "warning shared-log",
         ),
-        ("clock_status:wrong", "", "warning clock"),
+        ("clock_status:wrong clock_skew_ms:1", "", "warning clock"),
         (
             "clock_wrong_at:oslo",
             "clock_faults:1",
@@ -142,8 +150,16 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
             "maxmemory:100 used_memory:60 used_memory_ids:40 ids_kept_for:oslo",
             "note ids",
         ),
-        ("disk_status:ok", "disk_status:low", "warning disk"),
-        ("disk_status:full log_problem:full", "", "warning disk"),
+        (
+            "disk_status:ok",
+            &format!("disk_status:low {space}"),
+            "warning disk",
+        ),
+        (
+            &format!("disk_status:full log_problem:full {space}"),
+            "",
+            "warning disk",
+        ),
         (
             "stream_id_collision:a,b",
             "stream_id_collision:a,b",
@@ -156,7 +172,7 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
             "warning password",
         ),
         (
-            &format!("{public} peer0:name=tokyo,link=up,tls=0"),
+            &format!("{public} peer0:name=tokyo,link=up,lag_bytes=0,last_heard_ms=0,tls=0"),
             "",
             "note tls",
         ),
@@ -165,7 +181,11 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
             "",
             "warning password",
         ),
-        ("public_address:1", "", "warning secret, note tls"),
+        (
+            "public_address:1 cluster_secret:0 tls_certificate:0",
+            "",
+            "warning secret, note tls",
+        ),
         ("fsync:no", "fsync:no", "warning fsync"),
         (home, "", ""),
         (home, "cmdstat_blpop:calls=1", "note fsync"),
@@ -188,7 +208,7 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
 
 #[test]
 fn a_queue_at_an_elected_home_has_a_note_until_its_mode_is_chosen() {
-    let queue = "queue0:home=x,db=0,key=jobs,length=0";
+    let queue = "queue0:home=x,db=0,key=jobs,length=0,waiting_clients=0";
     assert_eq!(checks(&survey(queue, "")), "");
     let mut survey = survey(&format!("home_elected:1 {queue}"), "");
     assert_eq!(checks(&survey), "note queue");
@@ -327,12 +347,8 @@ fn a_race_is_only_a_note_once_the_operator_has_decided() {
 #[test]
 fn no_answer_sends_control_characters_to_the_terminal() {
     let mut survey = with_race("a:", "a:\u{1b}[2J\n", "add");
-    survey.sites[0]
-        .info
-        .insert("site".to_owned(), "\u{7}".to_owned());
-    survey.sites[0]
-        .info
-        .insert("log_problem".to_owned(), "\u{7}".to_owned());
+    survey.sites[0].info.site = "\u{7}".to_owned();
+    survey.sites[0].info.log_problem = Some("\u{7}".to_owned());
     let text = diagnose(&survey, &[]).text(80, &str::to_owned);
     assert!(
         text.contains(r#""a:\u{1b}[2J\n""#) && !text.contains('\u{7}'),

@@ -4,6 +4,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use quipu_server::NodeName;
+use quipu_server::info::{ElectionInfo, ServerStatus};
 use serde_json::{Value, json};
 
 use crate::connection::Access;
@@ -34,56 +35,26 @@ pub struct Election {
 }
 
 impl Election {
-    /// Reads the elections in the fields of `INFO`: one, or one for each range. A fixed home has none.
-    pub(crate) fn parse(fields: &[(&str, &str)]) -> Vec<Self> {
-        let of_range = |(name, line): &(&str, &str)| {
-            let range = name.strip_prefix("home_range")?.parse().ok()?;
-            let parts: Vec<_> = line
-                .split(',')
-                .filter_map(|part| part.split_once('='))
-                .collect();
-            Self::from_fields(Some(range), &parts, "", '|')
+    /// Returns the elections of a server: one, or one for each range. A fixed home has none.
+    pub(crate) fn all_of(status: &ServerStatus) -> Vec<Self> {
+        let of_range = |(range, election): (&u16, &ElectionInfo)| Self {
+            range: Some(*range),
+            leader: Some(election.leader.clone()).filter(|name| !name.is_empty()),
+            term: election.term,
+            voters: election.voters.clone(),
+            witnesses: election.witnesses.clone(),
         };
-        let ranges: Vec<Self> = fields.iter().filter_map(of_range).collect();
-        if ranges.is_empty() {
-            Self::from_fields(None, fields, "home_", ',')
-                .into_iter()
-                .collect()
-        } else {
-            ranges
+        if !status.range_elections.is_empty() {
+            return status.range_elections.iter().map(of_range).collect();
         }
-    }
 
-    /// Reads the fields whose names begin with `prefix`. `separator` divides lists of sites.
-    ///
-    /// Returns `None` if the term, the voters or the witnesses are missing.
-    fn from_fields(
-        range: Option<u16>,
-        fields: &[(&str, &str)],
-        prefix: &str,
-        separator: char,
-    ) -> Option<Self> {
-        let field = |wanted| {
-            fields
-                .iter()
-                .find(|(name, _)| name.strip_prefix(prefix) == Some(wanted))
-                .map(|field| field.1)
-        };
-        let names = |list: &str| {
-            list.split_terminator(separator)
-                .map(str::to_owned)
-                .collect()
-        };
-
-        Some(Self {
-            range,
-            leader: field("leader")
-                .filter(|name| !name.is_empty())
-                .map(str::to_owned),
-            term: field("term")?.parse().ok()?,
-            voters: names(field("voters")?),
-            witnesses: names(field("witnesses")?),
-        })
+        Vec::from_iter(status.home_term.map(|term| Self {
+            range: None,
+            leader: status.home_leader.clone(),
+            term,
+            voters: status.home_voters.clone(),
+            witnesses: status.home_witnesses.clone(),
+        }))
     }
 
     pub(super) fn has_voter(&self, site: &str) -> bool {
@@ -145,18 +116,9 @@ impl Election {
     }
 }
 
-/// Returns the fields of `INFO`.
-pub(super) fn parse_info_fields(info: &str) -> Vec<(&str, &str)> {
-    info.lines()
-        .filter_map(|line| line.split_once(':'))
-        .collect()
-}
-
 /// Returns the elections of the ranges that a server holds.
 pub(super) fn fetch_elections(server: &Access) -> Result<Vec<Election>, AdminError> {
-    Ok(Election::parse(&parse_info_fields(
-        &server.execute(&["INFO", "replication"])?.concat(),
-    )))
+    Ok(Election::all_of(&server.status()?))
 }
 
 /// Polls a server until all its elections satisfy `is_done`, and returns them. After [`TIMEOUT`], fails with a message
@@ -186,9 +148,10 @@ pub(super) fn wait_for_elections(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::status_with;
 
     fn texts(info: &str) -> Vec<String> {
-        Election::parse(&parse_info_fields(&info.replace(' ', "\r\n")))
+        Election::all_of(&status_with(info))
             .iter()
             .map(Election::text)
             .collect()

@@ -4,9 +4,10 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use quipu_server::RemoteErrorKind;
+use quipu_server::info::Connectivity;
 
 use super::POLL_INTERVAL;
-use super::election::{Election, fetch_elections, parse_info_fields, wait_for_elections};
+use super::election::{Election, fetch_elections, wait_for_elections};
 use crate::connection::Access;
 use crate::error::AdminError;
 use crate::units::now;
@@ -44,17 +45,9 @@ impl Membership {
     /// Asks a server for the sites of its cluster.
     pub fn fetch(access: &Access) -> Result<Self, AdminError> {
         let reply = access.execute(&["QUIPU.MEMBERS"])?;
-        let info = access.execute(&["INFO", "replication"])?.concat();
-        let fields = parse_info_fields(&info);
-        // Earlier releases lack some fields.
-        let field = |wanted: &str| {
-            fields
-                .iter()
-                .find(|(name, _)| *name == wanted)
-                .map_or("", |(_, value)| value)
-        };
+        let status = access.status()?;
 
-        let elections = Election::parse(&fields);
+        let elections = Election::all_of(&status);
         // A site can have a different role in each range, so a role is shown only if there is one election.
         let role = |name| {
             if let [election] = &elections[..] {
@@ -65,11 +58,9 @@ impl Membership {
         };
 
         // Witnesses are not members, and have no lasting address.
-        let witnesses = (0..fields.len()).map_while(|index| {
-            let (name, link) = field(&format!("witness{index}"))
-                .strip_prefix("name=")?
-                .rsplit_once(",link=")?;
-            Some([name, "-", if link == "up" { "linked" } else { "away" }])
+        let witnesses = status.witnesses.iter().map(|witness| match witness.link {
+            Connectivity::Up => [witness.name.as_str(), "-", "linked"],
+            Connectivity::Down => [witness.name.as_str(), "-", "away"],
         });
         // A server lists the members of each of its ranges, so duplicates are removed.
         let rows = reply.as_chunks::<3>().0;
@@ -88,17 +79,11 @@ impl Membership {
             role,
         });
 
-        let list = |name, separator: &str| {
-            field(name)
-                .split_terminator(separator)
-                .map(str::to_owned)
-                .collect()
-        };
         Ok(Self {
             members: members.collect(),
-            outdated: list("format_kept_for", ","),
-            problems: list("home_problem", "; "),
-            is_read_replica: field("slave_read_only") == "1",
+            outdated: status.format_kept_for,
+            problems: status.home_problem,
+            is_read_replica: status.slave_read_only == Some(true),
             elections,
         })
     }

@@ -5,10 +5,9 @@ use std::io;
 use std::thread::sleep;
 use std::time::Duration;
 
-use quipu_server::{format_ranges, numbers};
+use quipu_server::format_ranges;
 
 use super::POLL_INTERVAL;
-use super::election::parse_info_fields;
 use crate::connection::Access;
 use crate::error::AdminError;
 use crate::units::now;
@@ -93,8 +92,8 @@ fn call_when_free(server: &Access, args: &[&str]) -> io::Result<Vec<String>> {
 
 /// Returns servers that accept writes, and together hold all ranges. The given one is preferred.
 fn servers_of_all_ranges(access: &Access) -> Result<Vec<Access>, AdminError> {
-    let info = access.execute(&["INFO", "cluster"])?.concat();
-    if field(&info, "cluster_enabled") != "1" {
+    let status = access.status()?;
+    if !status.cluster_enabled {
         return Ok(vec![access.clone()]);
     }
 
@@ -106,16 +105,13 @@ fn servers_of_all_ranges(access: &Access) -> Result<Vec<Access>, AdminError> {
     let others = nodes
         .lines()
         .filter_map(|node| node.split([' ', '@']).nth(1))
-        .chain(field(&info, "servers_of_other_regions").split_terminator(','))
+        .chain(status.servers_of_other_regions.iter().map(String::as_str))
         .map(|address| access.with_address(address));
 
     let mut servers = Vec::new();
     for server in std::iter::once(access.clone()).chain(others) {
-        let info = server
-            .execute(&["INFO", "cluster"])
-            .unwrap_or_default()
-            .concat();
-        let held = numbers(field(&info, "ranges_caught_up")).unwrap_or_default();
+        let held = server.status().ok().and_then(|it| it.ranges_caught_up);
+        let held = held.unwrap_or_default();
         if held.iter().any(|range| missing.contains(range)) {
             missing.retain(|range| !held.contains(range));
             servers.push(server);
@@ -125,12 +121,4 @@ fn servers_of_all_ranges(access: &Access) -> Result<Vec<Access>, AdminError> {
         }
     }
     Err(AdminError::RangesUnserved(format_ranges(&missing)))
-}
-
-/// Returns a field of `INFO`, or an empty text.
-fn field<'a>(info: &'a str, wanted: &str) -> &'a str {
-    let mut fields = parse_info_fields(info).into_iter();
-    fields
-        .find(|(name, _)| *name == wanted)
-        .map_or("", |(_, value)| value)
 }

@@ -4,7 +4,6 @@
 //! the content, and then executes the commands that the Redis sends. After a lost link it resumes at its
 //! offset, if the Redis still has the later changes in its backlog.
 
-use std::fmt::{self, Write as _};
 use std::io::{self, Read, Write};
 use std::ops::RangeInclusive;
 use std::os::fd::{AsFd, OwnedFd};
@@ -25,6 +24,7 @@ use crate::clock::{delay, monotonic};
 use crate::config::Config;
 use crate::config::network::Tls;
 use crate::config::url::Location;
+use crate::info::{InfoText, ServerStatus};
 use crate::net::remote::{BlockingStream, Remote, RemoteConnection, is_timeout};
 use crate::slots::Range;
 use crate::tasks::{POLL_INTERVAL, lock};
@@ -124,7 +124,7 @@ impl FollowProgress {
     }
 
     /// Writes the lines of `INFO` about the link.
-    pub(crate) fn write_info(&self, text: &mut String) -> fmt::Result {
+    pub(crate) fn write_info(&self, info: &mut InfoText) {
         let FollowState {
             stage,
             offset,
@@ -141,37 +141,20 @@ impl FollowProgress {
         };
         let silence = monotonic().saturating_sub(*last_io) / 1000;
 
-        write!(
-            text,
-            "master_link_status:{link}\r\nmaster_last_io_seconds_ago:{silence}\r\n"
-        )?;
-        write!(
-            text,
-            "master_sync_in_progress:{}\r\n",
-            u8::from(*stage == SyncStage::Syncing)
-        )?;
-        write!(text, "slave_repl_offset:{offset}\r\nslave_read_only:0\r\n")?;
-        write!(
-            text,
-            "master_sync_keys:{}\r\nmaster_sync_commands:{}\r\n",
-            summary.keys, summary.commands
-        )?;
+        info.add("master_link_status", link);
+        info.add("master_last_io_seconds_ago", silence);
+        info.add_flag("master_sync_in_progress", *stage == SyncStage::Syncing);
+        info.add("slave_repl_offset", offset);
+        info.slave_read_only(false);
+        info.master_sync_keys(summary.keys);
+        info.add("master_sync_commands", summary.commands);
 
-        write!(
-            text,
-            "master_sync_left_out:{}\r\n",
-            summary.total_left_out()
-        )?;
-        for (at, (reason, left_out)) in summary.left_out.iter().enumerate() {
-            write!(
-                text,
-                "master_left_out{at}:{}\r\n",
-                left_out.describe(reason)
-            )?;
-        }
+        let left_out = summary.left_out.iter();
+        info.add("master_sync_left_out", summary.total_left_out());
+        info.master_left_out(left_out.map(|(reason, it)| it.describe(reason).to_string()));
 
         let error = error.as_ref().map(ToString::to_string).unwrap_or_default();
-        write!(text, "master_link_problem:{error}\r\n")
+        info.add("master_link_problem", error);
     }
 
     /// Returns the message of the link's error, if it has one, and the result so far.
@@ -515,13 +498,14 @@ impl Follower {
         let nodes = import.call_for_text(&[b"CLUSTER", b"NODES"])?;
         for (address, slots) in nodes.lines().filter_map(parse_cluster_node) {
             let open = || Import::new(self.target.open_other(&address)?, false);
-            let info = || open()?.call_for_text(&[b"INFO", b"replication"]);
-            let has_followed =
-                |info: String| info.contains("master_sync_keys:") || info.contains("last_master:");
+            let status = || open()?.fetch_status();
+            let has_followed = |status: ServerStatus| {
+                status.master_sync_keys.is_some() || status.last_master.is_some()
+            };
             let is_own =
                 |slots: &RangeInclusive<u16>| own.iter().any(|own| own.contains(slots.start()));
 
-            if !slots.iter().all(is_own) && !info().is_ok_and(has_followed) {
+            if !slots.iter().all(is_own) && !status().is_ok_and(has_followed) {
                 import.leave_out(
                     "the slots of a server that has not run REPLICAOF",
                     address.as_bytes(),

@@ -20,6 +20,7 @@ use super::error::ImportError;
 use super::scratch::Scratch;
 use super::summary::{MAX_NAME, Summary};
 use crate::clock;
+use crate::info::{Connectivity, ServerStatus};
 use crate::net::remote::RemoteConnection;
 use crate::net::resp::error_code;
 use crate::slots::slot;
@@ -94,21 +95,10 @@ struct Evicted {
     elsewhere: u64,
 }
 
-/// Returns a number in the text of `INFO`, or 0 if the server's release lacks it.
-fn info_field(info: &str, name: &str) -> u64 {
-    info.lines()
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.parse().ok())
-        .unwrap_or(0)
-}
-
-/// Returns the time at which each site has last reported that it has finished evicting, from the text of `INFO`.
-fn eviction_reports(info: &str) -> BTreeMap<String, u64> {
-    let parse = |line: &str| {
-        let (_, report) = line.strip_prefix("eviction_report")?.split_once(":name=")?;
-        let (site, time) = report.rsplit_once(",finished_at=")?;
-        Some((site.to_owned(), time.parse().ok()?))
-    };
-    info.lines().filter_map(parse).collect()
+/// Returns the time at which each site has last reported that it has finished evicting.
+fn eviction_reports(status: ServerStatus) -> BTreeMap<String, u64> {
+    let reports = status.eviction_reports.into_iter();
+    reports.map(|it| (it.name, it.finished_at)).collect()
 }
 
 /// A command whose reply has not arrived.
@@ -316,14 +306,19 @@ impl Import {
         Ok(())
     }
 
-    /// Reads the server's counts of evicted keys.
+    /// Asks the server for its status.
+    pub(super) fn fetch_status(&mut self) -> Result<ServerStatus, ImportError> {
+        let status = self.call_for_text(&[b"INFO"])?.parse::<ServerStatus>();
+        status.map_err(|error| ImportError::Refused(error.to_string()))
+    }
+
+    /// Reads the server's counts of evicted keys. Releases up to 0.1.1 lack them.
     fn fetch_evictions(&mut self) -> Result<Evicted, ImportError> {
-        let here = info_field(&self.call_for_text(&[b"INFO", b"stats"])?, "evicted_keys");
-        let elsewhere = info_field(
-            &self.call_for_text(&[b"INFO", b"replication"])?,
-            "evicting_peers_removed_keys",
-        );
-        Ok(Evicted { here, elsewhere })
+        let status = self.fetch_status()?;
+        Ok(Evicted {
+            here: status.evicted_keys.unwrap_or(0),
+            elsewhere: status.evicting_peers_removed_keys.unwrap_or(0),
+        })
     }
 
     /// Adds the keys that were evicted since the last call to the summary.
@@ -343,25 +338,19 @@ impl Import {
     /// Counts evictions after the last write. A linked site that can evict first reports that it has made room. A
     /// site without a link is reported, because it may evict when it returns.
     pub(super) fn count_final_evictions(&mut self) -> Result<(), ImportError> {
-        let info = self.call_for_text(&[b"INFO", b"replication"])?;
-        let peers = |link| {
-            info.lines()
-                .filter(move |line| line.starts_with("peer") && line.contains(link))
-        };
+        let status = self.fetch_status()?;
+        let peers = |link| status.peers.iter().filter(move |peer| peer.link == link);
 
-        for absent in peers(",link=down,") {
-            let name = absent
-                .split([':', ','])
-                .find_map(|part| part.strip_prefix("name="));
+        for absent in peers(Connectivity::Down) {
             self.summary
-                .leave_out(UNSYNCED_SITES, name.unwrap_or_default().as_bytes(), 1);
+                .leave_out(UNSYNCED_SITES, absent.name.as_bytes(), 1);
         }
 
-        if info_field(&info, "evicting_peers") == 0 {
+        if matches!(status.evicting_peers, None | Some(0)) {
             return self.count_evicted();
         }
 
-        let linked = peers(",link=up,").count() as u64;
+        let linked = peers(Connectivity::Up).count() as u64;
         let reached = match self.call(&[b"WAIT", linked.to_string().as_bytes(), WAIT_TIMEOUT])? {
             Reply::Integer(sites) => sites.unsigned_abs(),
             _ => 0,
@@ -375,9 +364,10 @@ impl Import {
 
     /// Waits until each linked site that can evict has reported anew that it has finished. The summary names the others.
     fn wait_for_eviction_reports(&mut self) -> Result<(), ImportError> {
-        let info = self.call_for_text(&[b"INFO", b"replication"])?;
-        let mut awaited = eviction_reports(&info);
-        if (awaited.len() as u64) < info_field(&info, "evicting_peers") {
+        let status = self.fetch_status()?;
+        let evicting = status.evicting_peers;
+        let mut awaited = eviction_reports(status);
+        if evicting.is_some_and(|sites| sites > awaited.len() as u64) {
             self.warn(NO_REPORTS.to_owned());
         }
 
@@ -387,7 +377,7 @@ impl Import {
             }
             park_timeout(REPORT_INTERVAL);
 
-            let reports = eviction_reports(&self.call_for_text(&[b"INFO", b"replication"])?);
+            let reports = eviction_reports(self.fetch_status()?);
             for (site, before) in std::mem::take(&mut awaited) {
                 match reports.get(&site) {
                     Some(time) if *time > before => {}

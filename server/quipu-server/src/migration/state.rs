@@ -3,17 +3,17 @@
 //! During a replay, the store *holds* TTLs: it records them, but expires no key, because a later replayed command
 //! may still use that key. The TTLs are *released* once no client replays commands any more.
 
-use std::fmt::Write;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
-use std::{fmt, fs, io};
+use std::{fs, io};
 
 use quipu_site::IN_SYNC;
 
 use super::error::FollowError;
 use super::follow::{FollowProgress, Follower, Loopback, SyncStage};
 use super::source::Source;
+use crate::info::InfoText;
 use crate::logging::{Level, Logger};
 
 /// The file that names the Redis until `REPLICAOF NO ONE`, so that a restart does not hide a migration.
@@ -156,24 +156,14 @@ impl Migration {
     }
 
     /// Writes the lines of `INFO` about evictions at other sites, and about the Redis that was followed last.
-    pub(crate) fn write_info(&self, evicting_peers: u64, text: &mut String) -> fmt::Result {
-        write!(
-            text,
-            "evicting_peers:{evicting_peers}\r\nevicting_peers_removed_keys:{}\r\n",
-            self.removed
-        )?;
+    pub(crate) fn write_info(&self, evicting_peers: u64, info: &mut InfoText) {
+        info.evicting_peers(evicting_peers);
+        info.evicting_peers_removed_keys(self.removed);
 
-        let Some(Following {
-            source, progress, ..
-        }) = &self.last
-        else {
-            return Ok(());
-        };
-        write!(
-            text,
-            "last_master:{source}\r\nlast_master_result:{}\r\n",
-            progress.final_status()
-        )
+        if let Some(last) = &self.last {
+            info.last_master(last.source.to_string());
+            info.last_master_result(last.progress.final_status());
+        }
     }
 }
 

@@ -10,11 +10,12 @@ use quipu_site::ON_SHARED_LOG;
 use tokio::time::timeout;
 
 use super::dial;
+use crate::info::{RouteInfo, RouteState};
 use crate::nats;
 use crate::net::auth::Service;
 use crate::net::framing::{receive, send};
 use crate::net::stream::WriteEnd;
-use crate::server::probes::{PROBE_TIMEOUT, ProbeResult, RouteState};
+use crate::server::probes::PROBE_TIMEOUT;
 use crate::server::{Server, ServerHandle};
 use crate::shard::Shard;
 
@@ -95,7 +96,7 @@ fn targets(server: &Server) -> Vec<Target> {
     servers.into_iter().map(target).collect()
 }
 
-async fn probe(server: &ServerHandle, target: Target) -> ProbeResult {
+async fn probe(server: &ServerHandle, target: Target) -> RouteInfo {
     let exchange = async {
         let (mut reader, _writer) = dial::open(server, &target.address, Service::Probe).await?;
         receive::<String>(&mut reader, MAX_IDENTITY).await
@@ -106,7 +107,7 @@ async fn probe(server: &ServerHandle, target: Target) -> ProbeResult {
         RouteState::Broken
     };
 
-    let (state, problem) = match timeout(PROBE_TIMEOUT, exchange).await {
+    let (status, problem) = match timeout(PROBE_TIMEOUT, exchange).await {
         Ok(Ok(identity)) if identity == target.identity => (RouteState::Ok, String::new()),
         Ok(Ok(identity)) => (failure, format!("the address leads to {identity}")),
         Ok(Err(error)) => match error.kind() {
@@ -118,31 +119,31 @@ async fn probe(server: &ServerHandle, target: Target) -> ProbeResult {
         },
         Err(_) => (failure, no_answer()),
     };
-    ProbeResult {
+    RouteInfo {
         to: target.identity,
         address: target.address,
-        state,
+        status,
         problem,
     }
 }
 
 /// Probes this server's half of all links through the shared log. Returns `None` without a shared log.
-async fn probe_shared_log(server: &ServerHandle) -> Option<ProbeResult> {
+async fn probe_shared_log(server: &ServerHandle) -> Option<RouteInfo> {
     let (settings, tls) = {
         let config = &server.borrow().global.config;
         (config.shared_log.clone()?, config.tls.clone())
     };
 
-    let (state, problem) = match timeout(PROBE_TIMEOUT, nats::check_login(&settings, &tls)).await {
+    let (status, problem) = match timeout(PROBE_TIMEOUT, nats::check_login(&settings, &tls)).await {
         Ok(Ok(())) => (RouteState::Ok, String::new()),
         Ok(Err(error)) => (RouteState::Broken, error.to_string()),
         Err(_) => (RouteState::Broken, no_answer()),
     };
-    Some(ProbeResult {
+    Some(RouteInfo {
         to: "NATS".to_owned(),
         // The real address can contain a password.
         address: "shared-log".to_owned(),
-        state,
+        status,
         problem,
     })
 }

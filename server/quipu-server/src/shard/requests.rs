@@ -12,6 +12,7 @@ use quipu_store::CommandSpec;
 
 use tokio::sync::Notify;
 
+use crate::info::QueueInfo;
 use crate::registry::{Block, Buffer, Client};
 
 /// The maximum number of queues that are shown. The oldest one is dropped first.
@@ -170,7 +171,7 @@ impl WaitingClients {
     }
 
     /// Describes each queue for `INFO`: its home, its length, and the clients of this site that wait for it.
-    pub(crate) fn describe_queues(&self, site: &Site) -> impl Iterator<Item = String> {
+    pub(crate) fn describe_queues(&self, site: &Site) -> impl Iterator<Item = QueueInfo> {
         self.queues.iter().map(|queue @ (database, key)| {
             let home = site.home_of(key).unwrap_or_default();
             let length = site
@@ -178,7 +179,13 @@ impl WaitingClients {
                 .map_or(0, |database| site.queue_length(&database.name_of(key)));
             let waiting = self.waiting.get(queue).unwrap_or(&0);
             let [home, key] = [home.as_bytes(), key].map(|name| percent_encode(name, SPECIAL));
-            format!("home={home},db={database},key={key},length={length},waiting_clients={waiting}")
+            QueueInfo {
+                home: home.to_string(),
+                db: *database,
+                key: key.to_string(),
+                length,
+                waiting_clients: *waiting,
+            }
         })
     }
 

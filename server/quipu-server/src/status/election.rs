@@ -1,6 +1,6 @@
 //! The numbers and names with which `INFO` and the metrics describe an elected home.
 
-use quipu_site::{ElectionStatus, Role};
+use quipu_site::ElectionStatus;
 
 use crate::server::Server;
 use crate::shard::Shard;
@@ -57,12 +57,4 @@ pub(super) fn awaits_voters(server: &Server) -> bool {
         .shards
         .iter()
         .any(|shard| shard.host.site().awaited_election().is_some())
-}
-
-pub(super) const fn role_name(role: Role) -> &'static str {
-    match role {
-        Role::Voter => "voter",
-        Role::NonVoter => "non-voter",
-        Role::Witness => "witness",
-    }
 }

@@ -1,19 +1,23 @@
 //! Information about the server: `INFO` and `HELLO`.
+//!
+//! A field that Quipu's own programs read has a typed method of [`InfoText`]. The others are added by name.
 
 use std::collections::BTreeSet;
-use std::fmt::{Display, Write as _};
 use std::net::IpAddr;
 
-use quipu_crdt::NodeName;
 use quipu_site::data_dir::restore_time;
 use quipu_site::ownership::LayoutFailure;
-use quipu_site::{DatabaseStats, SpaceLevel, TopicKind, Wal};
+use quipu_site::{DatabaseStats, TopicKind, Wal};
 use quipu_store::{DATABASES, Output, RaceKind};
 
-use super::election::{awaits_voters, elections, role_name};
+use super::election::{awaits_voters, elections};
 use super::memory::MemoryUsage;
 use super::races;
 use crate::clock::monotonic;
+use crate::info::{
+    ClockStatus, Connectivity, DriftInfo, ElectionInfo, EvictionReport, HomeInfo, InfoText,
+    PeerInfo, SharedLogInfo, WitnessInfo,
+};
 use crate::link::state::Link;
 use crate::metrics::process::{available_memory, cpu_times, system_memory};
 use crate::migration::state::Following;
@@ -21,7 +25,6 @@ use crate::net::resp::Writer;
 use crate::registry::{Buffer, Buffers};
 use crate::server::{Server, Shards, drift};
 use crate::shard::Shard;
-use crate::slots::format_ranges;
 use crate::storage::loading::LoadStatus;
 
 /// The version of Redis whose commands and errors the server imitates.
@@ -55,7 +58,7 @@ pub(crate) fn hello(server: &Server, out: &mut Writer, id: u64) {
 }
 
 /// Writes one section.
-type InfoSection = fn(&Server, &mut Info);
+type InfoSection = fn(&Server, &mut InfoText);
 
 /// The sections that `INFO` shows without arguments.
 const DEFAULT_SECTIONS: &[(&str, InfoSection)] = &[
@@ -97,14 +100,13 @@ pub(crate) fn text(server: &Server, names: &[&[u8]], as_sentinel: bool) -> Strin
     let all = is_named("all") || is_named("everything");
     let default = all || names.is_empty() || is_named("default");
 
-    let mut info = Info(String::new());
+    let mut info = InfoText::default();
     for (sections, are_shown) in [(DEFAULT_SECTIONS, default), (EXTRA_SECTIONS, all)] {
         for (name, write) in sections
             .iter()
             .filter(|(name, _)| are_shown || is_named(name))
         {
-            let gap = if info.0.is_empty() { "" } else { "\r\n" };
-            info.0.extend([gap, "# ", name, "\r\n"]);
+            info.begin_section(name);
             write(server, &mut info);
         }
     }
@@ -119,63 +121,42 @@ pub(crate) fn text(server: &Server, names: &[&[u8]], as_sentinel: bool) -> Strin
 
 /// Returns the text of `INFO routes`, with the results of the latest probes.
 pub(crate) fn routes(server: &Server) -> String {
-    let mut info = Info("# Routes\r\n".to_owned());
-    for (index, result) in server.probes.results().iter().enumerate() {
-        info.add(&format!("route{index}"), result);
-    }
+    let mut info = InfoText::default();
+    info.begin_section("Routes");
+    info.routes(server.probes.results().iter().cloned());
     server.shards.long_names().spell_out(info.0)
 }
 
-/// The text of `INFO`. Writing to a string does not fail.
-struct Info(String);
-
-impl Info {
-    fn add(&mut self, name: &str, value: impl Display) {
-        let _ = write!(self.0, "{name}:{value}\r\n");
-    }
-
-    fn add_flag(&mut self, name: &str, is_set: bool) {
-        self.add(name, u8::from(is_set));
-    }
-
-    /// Adds fields with the value 0, for features that only Redis has, such as forks. Monitoring tools fail without
-    /// some of them.
-    fn add_zeros(&mut self, names: &[&str]) {
-        for name in names {
-            self.add(name, 0_u64);
-        }
-    }
-
-    fn add_percentage(&mut self, name: &str, part: u64, whole: u64) {
-        self.add(
-            name,
-            format!("{:.2}%", 100.0 * part as f64 / whole.max(1) as f64),
-        );
-    }
-
-    /// Adds a size in bytes, and a second field with the suffix `_human`, such as `1.50M`.
-    fn add_size(&mut self, name: &str, bytes: u64) {
-        let units = [('T', 40), ('G', 30), ('M', 20), ('K', 10)];
-        let amount = match units.into_iter().find(|(_, bits)| bytes >> bits > 0) {
-            Some((suffix, bits)) => format!("{:.2}{suffix}", bytes as f64 / (1_u64 << bits) as f64),
-            None => format!("{bytes}B"),
-        };
-        self.add(name, bytes);
-        self.add(&format!("{name}_human"), amount);
+/// Formats a size as Redis does in the fields with the suffix `_human`, such as `1.50M`.
+fn human_size(bytes: u64) -> String {
+    let units = [('T', 40), ('G', 30), ('M', 20), ('K', 10)];
+    match units.into_iter().find(|(_, bits)| bytes >> bits > 0) {
+        Some((suffix, bits)) => format!("{:.2}{suffix}", bytes as f64 / (1_u64 << bits) as f64),
+        None => format!("{bytes}B"),
     }
 }
 
-fn server(server: &Server, info: &mut Info) {
+/// Adds a size in bytes, and a second field with the suffix `_human`.
+fn add_size(info: &mut InfoText, name: &str, bytes: u64) {
+    info.add(name, bytes);
+    info.add(&format!("{name}_human"), human_size(bytes));
+}
+
+fn percentage(part: u64, whole: u64) -> String {
+    format!("{:.2}%", 100.0 * part as f64 / whole.max(1) as f64)
+}
+
+fn server(server: &Server, info: &mut InfoText) {
     let file = server.global.config.file.as_ref();
     info.add("redis_version", REDIS);
     info.add("redis_git_sha1", "00000000");
     info.add_zeros(&["redis_git_dirty", "redis_build_id", "io_threads_active"]);
-    info.add("quipu_version", env!("CARGO_PKG_VERSION"));
+    info.quipu_version(env!("CARGO_PKG_VERSION").to_owned());
     info.add("redis_mode", mode(server));
     info.add("os", std::env::consts::OS);
     info.add("arch_bits", usize::BITS);
     info.add("multiplexing_api", "epoll");
-    info.add("run_id", run_id(server));
+    info.run_id(run_id(server));
     info.add(
         "executable",
         std::env::current_exe().unwrap_or_default().display(),
@@ -188,7 +169,7 @@ fn server(server: &Server, info: &mut Info) {
 
     info.add("process_id", std::process::id());
     info.add("tcp_port", server.startup.port);
-    info.add("server_time_usec", 1000 * server.now());
+    info.server_time_usec(1000 * server.now());
     info.add("uptime_in_seconds", monotonic() / 1000);
     info.add("uptime_in_days", monotonic() / 86_400_000);
 
@@ -205,7 +186,7 @@ fn run_id(server: &Server) -> String {
     )
 }
 
-fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
+fn clients(Server { shards, global, .. }: &Server, info: &mut InfoText) {
     info.add("connected_clients", global.clients.len());
     info.add("maxclients", global.config.max_clients);
     info.add(
@@ -264,35 +245,38 @@ fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
     );
 }
 
-fn memory(server: &Server, info: &mut Info) {
+fn memory(server: &Server, info: &mut InfoText) {
     let memory = MemoryUsage::of(server);
     let shard = server.shards.first();
     let scripts = shard.host.site().script_stats();
+    let total = system_memory();
 
-    info.add_size("used_memory", memory.used);
-    info.add_size("used_memory_rss", memory.resident);
-    info.add_size("used_memory_peak", memory.peak);
-    info.add_percentage("used_memory_peak_perc", memory.used, memory.peak);
-    info.add_size("total_system_memory", system_memory());
-    info.add_size("maxmemory", server.global.config.max_memory);
+    info.used_memory(memory.used);
+    info.add("used_memory_human", human_size(memory.used));
+    add_size(info, "used_memory_rss", memory.resident);
+    add_size(info, "used_memory_peak", memory.peak);
+    info.add(
+        "used_memory_peak_perc",
+        percentage(memory.used, memory.peak),
+    );
+    info.total_system_memory(total);
+    info.add("total_system_memory_human", human_size(total));
+    info.maxmemory(server.global.config.max_memory);
+    info.add(
+        "maxmemory_human",
+        human_size(server.global.config.max_memory),
+    );
 
     info.add("used_memory_startup", memory.startup);
     info.add("used_memory_overhead", memory.overhead());
-    info.add("used_memory_dataset", memory.dataset());
-    info.add_percentage(
+    info.used_memory_dataset(memory.dataset());
+    info.add(
         "used_memory_dataset_perc",
-        memory.dataset(),
-        memory.used - memory.startup,
+        percentage(memory.dataset(), memory.used - memory.startup),
     );
 
-    info.add("used_memory_ids", super::id_bytes(&server.shards));
-    info.add(
-        "ids_kept_for",
-        super::ids_kept_for(&server.shards)
-            .into_iter()
-            .collect::<Vec<_>>()
-            .join(","),
-    );
+    info.used_memory_ids(super::id_bytes(&server.shards));
+    info.ids_kept_for(super::ids_kept_for(&server.shards));
 
     info.add("allocator_allocated", memory.allocated);
     info.add("allocator_resident", memory.resident);
@@ -314,14 +298,14 @@ fn memory(server: &Server, info: &mut Info) {
     );
 
     info.add("number_of_cached_scripts", scripts.cached_scripts);
-    info.add_size("used_memory_scripts", scripts.cached_bytes as u64);
+    add_size(info, "used_memory_scripts", scripts.cached_bytes as u64);
     info.add("used_memory_scripts_eval", scripts.cached_bytes);
     info.add("number_of_libraries", scripts.libraries);
     info.add("number_of_functions", scripts.functions);
 
     // Scripts leave no memory in the interpreter.
-    info.add_size("used_memory_lua", 0);
-    info.add_size("used_memory_vm_total", 0);
+    add_size(info, "used_memory_lua", 0);
+    add_size(info, "used_memory_vm_total", 0);
     info.add_zeros(&[
         "used_memory_vm_eval",
         "used_memory_vm_functions",
@@ -333,10 +317,7 @@ fn memory(server: &Server, info: &mut Info) {
         "active_defrag_running",
     ]);
 
-    info.add(
-        "maxmemory_policy",
-        shard.host.site().eviction_settings().policy,
-    );
+    info.maxmemory_policy(shard.host.site().eviction_settings().policy);
     info.add(
         "mem_fragmentation_ratio",
         format!("{:.2}", memory.fragmentation()),
@@ -346,7 +327,7 @@ fn memory(server: &Server, info: &mut Info) {
 /// Writes the state of the WALs, snapshots and saves of all shards. Sizes are sums, and a flag or an error shows if any
 /// shard has it; `loading` is that of the first shard. In Redis's terms, the WAL is the AOF, and a snapshot is a
 /// rewrite.
-fn persistence(Server { shards, .. }: &Server, info: &mut Info) {
+fn persistence(Server { shards, .. }: &Server, info: &mut InfoText) {
     let any = |test: fn(&Shard) -> bool| shards.iter().any(test);
     let wal_size = shards.sum(|shard| shard.host.wal().end().since(shard.host.wal().begin()));
     let unwritten =
@@ -355,7 +336,7 @@ fn persistence(Server { shards, .. }: &Server, info: &mut Info) {
     let status = |has_failed| if has_failed { "err" } else { "ok" };
 
     // Clients wait while this is set, so a range that is moving here does not count.
-    info.add_flag("loading", shards.first().awaits_snapshot());
+    info.loading(shards.first().awaits_snapshot());
     let join = shards.iter().find_map(Shard::join_status);
     info.add_flag(
         "async_loading",
@@ -372,10 +353,7 @@ fn persistence(Server { shards, .. }: &Server, info: &mut Info) {
         "log_fsyncs",
         shards.sum(|shard| shard.host.wal().disk().syncs()),
     );
-    info.add(
-        "disk_errors",
-        shards.sum(|shard| shard.host.wal().disk().error_count()),
-    );
+    info.disk_errors(shards.sum(|shard| shard.host.wal().disk().error_count()));
 
     info.add_flag("aof_enabled", true);
     info.add_flag(
@@ -432,24 +410,19 @@ fn persistence(Server { shards, .. }: &Server, info: &mut Info) {
     ] {
         info.add(&format!("{name}_time_sec"), -1_i64);
     }
-    info.add("log_problem", error.unwrap_or_default());
+    info.log_problem(error.unwrap_or_default());
 }
 
-fn disk_space(shards: &Shards, info: &mut Info) {
+fn disk_space(shards: &Shards, info: &mut InfoText) {
     let space = super::disk_space(shards);
-    let status = match space.level {
-        SpaceLevel::Ok => "ok",
-        SpaceLevel::Low => "low",
-        SpaceLevel::Full => "full",
-    };
-    info.add("disk_status", status);
-    info.add("disk_size_bytes", space.capacity);
-    info.add("disk_free_bytes", space.spare());
-    info.add("disk_reserve_bytes", space.reserve);
+    info.disk_status(space.level);
+    info.disk_size_bytes(space.capacity);
+    info.disk_free_bytes(space.spare());
+    info.disk_reserve_bytes(space.reserve);
 
     if let Some(wal) = super::wal_retention(shards) {
         info.add("log_retained_bytes", wal.retained);
-        info.add("log_retention_limit_bytes", wal.limit);
+        info.log_retention_limit_bytes(wal.limit);
     }
 
     let forgotten = shards
@@ -457,31 +430,32 @@ fn disk_space(shards: &Shards, info: &mut Info) {
         .flat_map(|shard| shard.host.site().forgotten_early());
     let names: BTreeSet<_> = forgotten.map(|name| name.to_string()).collect();
     if !names.is_empty() {
-        info.add("forgotten_before_format_9", Vec::from_iter(names).join(","));
+        info.forgotten_before_format_9(names);
     }
 }
 
 /// Writes the progress of a start or a join, in the fields of Redis.
-fn load_progress(status: LoadStatus, info: &mut Info) {
+fn load_progress(status: LoadStatus, info: &mut InfoText) {
     info.add("loading_start_time", status.start_time());
     info.add("loading_total_bytes", status.total);
     info.add_zeros(&["loading_rdb_used_mem"]);
     info.add("loading_loaded_bytes", status.loaded);
-    info.add("loading_loaded_perc", format!("{:.2}", status.percentage()));
+    info.loading_loaded_perc(format!("{:.2}", status.percentage()));
     info.add("loading_eta_seconds", status.remaining_seconds());
 }
 
 /// Returns the text of `INFO` while the server reads its data directory. No client has logged in yet, so it has only
 /// the progress.
 pub(crate) fn text_at_start(status: LoadStatus) -> String {
-    let mut info = Info("# Persistence\r\n".to_owned());
-    info.add_flag("loading", true);
+    let mut info = InfoText::default();
+    info.begin_section("Persistence");
+    info.loading(true);
     info.add_flag("async_loading", false);
     load_progress(status, &mut info);
     info.0
 }
 
-fn stats(server: &Server, info: &mut Info) {
+fn stats(server: &Server, info: &mut InfoText) {
     let Server {
         shards,
         global,
@@ -510,10 +484,7 @@ fn stats(server: &Server, info: &mut Info) {
         "expired_subkeys",
         super::lookups(shards, |counts| counts.expired_fields),
     );
-    info.add(
-        "evicted_keys",
-        super::lookups(shards, |counts| counts.evicted),
-    );
+    info.evicted_keys(super::lookups(shards, |counts| counts.evicted));
     info.add("evicted_clients", clients.evicted);
     info.add(
         "client_output_buffer_limit_disconnections",
@@ -541,7 +512,7 @@ fn stats(server: &Server, info: &mut Info) {
         "pubsubshard_channels",
         global.broker.channels().count(TopicKind::ShardChannel),
     );
-    info.add("pubsub_weakened", global.broker.weakened());
+    info.pubsub_weakened(global.broker.weakened());
 
     info.add(
         "tracking_total_keys",
@@ -552,15 +523,14 @@ fn stats(server: &Server, info: &mut Info) {
     for (name, denials) in acl.log.totals() {
         info.add(name, denials);
     }
-    info.add("stock_lost_units", super::lost_stock_units(shards));
-    info.add(
-        "total_races",
+    info.stock_lost_units(super::lost_stock_units(shards));
+    info.total_races(
         RaceKind::ALL
             .into_iter()
             .map(|kind| races::total(shards, kind))
             .sum::<u64>(),
     );
-    info.add("races_unchecked_changes", races::unchecked(shards));
+    info.races_unchecked_changes(races::unchecked(shards));
     info.add("total_error_replies", command_stats.errors());
 
     info.add_zeros(&[
@@ -587,7 +557,7 @@ fn stats(server: &Server, info: &mut Info) {
     info.add_zeros(&["unexpected_error_replies"]);
 }
 
-fn replication(server: &Server, info: &mut Info) {
+fn replication(server: &Server, info: &mut InfoText) {
     let Server { shards, global, .. } = server;
     let host = &shards.first().host;
     let (site, wal) = (host.site(), host.wal());
@@ -603,35 +573,34 @@ fn replication(server: &Server, info: &mut Info) {
     {
         info.add("master_host", &source.host);
         info.add("master_port", source.port);
-        // Writing to a string cannot fail.
-        let _ = progress.write_info(&mut info.0);
+        progress.write_info(info);
     } else if site.is_read_replica() {
         let (host, port) = shards.first().upstream();
         info.add("master_host", host);
         info.add("master_port", port);
         info.add("master_link_status", link_status(is_log_up));
-        info.add_flag("slave_read_only", true);
+        info.slave_read_only(true);
     } else if let Some((host, port)) = master {
         info.add("master_host", host);
         info.add("master_port", port);
         info.add("master_link_status", link_status(is_log_up));
-        info.add_flag("slave_read_only", false);
+        info.slave_read_only(false);
     }
 
     let evicting_peers =
         shards.sum(|shard| shard.links.all().filter(|link| link.may_evict()).count() as u64);
-    let _ = global.migration.write_info(evicting_peers, &mut info.0);
+    global.migration.write_info(evicting_peers, info);
     evicting_peer_reports(shards.first(), info);
     info.add("connected_slaves", 0_u64);
-    info.add("site", site.name());
-    info.add("site_role", role_name(global.config.role()));
+    info.site(site.name().to_string());
+    info.site_role(global.config.role());
     info.add("format", site.format());
     let awaited: Vec<_> = site.awaited_peers().collect();
     if !awaited.is_empty() {
-        info.add("bootstrap_awaits", awaited.join(","));
+        info.bootstrap_awaits(awaited);
     }
-    if let Some([first, second]) = site.stream_id_collision() {
-        info.add("stream_id_collision", format!("{first},{second}"));
+    if let Some(pair) = site.stream_id_collision() {
+        info.stream_id_collision(pair);
     }
 
     // Offsets count the bytes of this site's WAL, so they are comparable only within one run.
@@ -647,179 +616,147 @@ fn replication(server: &Server, info: &mut Info) {
         "repl_backlog_histlen",
     ]);
 
-    info.add(
-        "format_kept_for",
-        site.outdated()
-            .iter()
-            .map(NodeName::as_str)
-            .collect::<Vec<_>>()
-            .join(","),
-    );
+    info.format_kept_for(site.outdated());
 
-    for (index, (site, status)) in super::home_statuses(shards).into_iter().enumerate() {
-        info.add(
-            &format!("home{index}"),
-            format!("site={site},status={status}"),
-        );
-    }
+    let homes = super::home_statuses(shards).into_iter();
+    info.homes(homes.map(|(site, status)| HomeInfo {
+        site: site.to_owned(),
+        status: status.to_owned(),
+    }));
     info.add_flag("home_missing", super::lacks_home(shards));
-    info.add("home_problem", super::home_problems(shards).join("; "));
+    info.home_problem(super::home_problems(shards));
     election(server, info);
     clocks(shards, info);
 
-    if let Some((is_up, lag)) = super::shared_log_state(server) {
-        info.add(
-            "shared_log",
-            format!("link={},lag_bytes={lag}", link_status(is_up)),
-        );
-        info.add(
-            "shared_log_warnings",
-            super::shared_log_warnings(server).join("; "),
-        );
+    if let Some((is_up, lag_bytes)) = super::shared_log_state(server) {
+        let link = Connectivity::of(is_up);
+        info.shared_log(SharedLogInfo { link, lag_bytes });
+        info.shared_log_warnings(super::shared_log_warnings(server));
         info.add_flag(
             "shared_log_signed",
             server.global.signer.requires_signatures(),
         );
     }
     if let Some(error) = super::shared_log_error(server) {
-        info.add("shared_log_problem", error.to_string());
+        info.shared_log_problem(error.to_string());
     }
     peers(shards.first(), info);
 }
 
 /// Writes a line for each linked site that may evict keys, and reports when it has finished. An import waits for that.
-fn evicting_peer_reports(shard: &Shard, info: &mut Info) {
+fn evicting_peer_reports(shard: &Shard, info: &mut InfoText) {
     let evicting = shard.links.iter().filter(|(_, link)| link.may_evict());
-    let reports = evicting.filter_map(|(name, link)| Some((name, link.finished_evicting_at()?)));
-    for (index, (name, time)) in reports.enumerate() {
-        info.add(
-            &format!("eviction_report{index}"),
-            format!("name={name},finished_at={time}"),
-        );
-    }
+    info.eviction_reports(evicting.filter_map(|(name, link)| {
+        Some(EvictionReport {
+            name: name.to_string(),
+            finished_at: link.finished_evicting_at()?,
+        })
+    }));
 }
 
 /// Writes a line for each other site and each witness.
-fn peers(shard: &Shard, info: &mut Info) {
+fn peers(shard: &Shard, info: &mut InfoText) {
     let (site, wal) = (shard.host.site(), shard.host.wal());
-    let links = &shard.links;
     let known = site.peers().map(|(name, peer)| {
-        format!(
-            "name={name},link={},lag_bytes={},last_heard_ms={},reads_format={},tls={}",
-            link_status(peer.is_linked()),
-            wal.end().since(peer.confirmed_offset()),
-            site.now().saturating_sub(peer.last_seen()),
-            peer.newest_format(),
-            u8::from(links.get(name).is_some_and(Link::is_encrypted))
-        )
+        let silence = site.now().saturating_sub(peer.last_seen());
+        PeerInfo {
+            name: name.to_string(),
+            link: Connectivity::of(peer.is_linked()),
+            lag_bytes: wal.end().since(peer.confirmed_offset()),
+            last_heard_ms: i64::try_from(silence).unwrap_or(i64::MAX),
+            reads_format: Some(peer.newest_format()),
+            tls: Some(shard.links.get(name).is_some_and(Link::is_encrypted)),
+        }
     });
+    let absent = site.absent_since_start().map(|name| PeerInfo {
+        name: name.to_string(),
+        link: Connectivity::Down,
+        lag_bytes: wal.end().since(wal.begin()),
+        last_heard_ms: -1,
+        reads_format: Some(0),
+        tls: Some(false),
+    });
+    info.peers(known.chain(absent));
 
-    let absent = format!(
-        "link=down,lag_bytes={},last_heard_ms=-1,reads_format=0,tls=0",
-        wal.end().since(wal.begin())
-    );
-    let absent = site
-        .absent_since_start()
-        .map(|name| format!("name={name},{absent}"));
-
-    for (index, peer) in known.chain(absent).enumerate() {
-        info.add(&format!("peer{index}"), peer);
-    }
-
-    for (index, (name, is_linked)) in site.witnesses().into_iter().enumerate() {
-        info.add(
-            &format!("witness{index}"),
-            format!("name={name},link={}", link_status(is_linked)),
-        );
-    }
+    let witnesses = site.witnesses().into_iter();
+    info.witnesses(witnesses.map(|(name, is_linked)| WitnessInfo {
+        name: name.to_string(),
+        link: Connectivity::of(is_linked),
+    }));
 }
 
 /// Writes the state of the first elected home, and with ranges a line for each.
-fn election(server: &Server, info: &mut Info) {
+fn election(server: &Server, info: &mut InfoText) {
     let all = elections(server);
     let is_electable = |shard: &Shard| {
         shard.host.site().can_elect() && shard.host.site().awaited_election().is_none()
     };
-    info.add_flag("home_elected", !all.is_empty());
-    info.add_flag(
-        "home_electable",
-        all.is_empty() && server.shards.iter().any(is_electable),
-    );
-    info.add_flag("home_awaits_voters", awaits_voters(server));
+    info.home_elected(!all.is_empty());
+    info.home_electable(all.is_empty() && server.shards.iter().any(is_electable));
+    info.home_awaits_voters(awaits_voters(server));
 
     let Some(first) = all.first() else { return };
     let (changes, recent_changes) = first.shard.election.leader_changes();
-    info.add("home_leader", first.leader());
-    info.add("home_term", first.status.term);
-    info.add("home_voters", first.voters().join(","));
-    info.add("home_witnesses", first.witnesses().join(","));
-    info.add("home_spare_voters", first.spare_voters());
+    info.home_leader(first.leader().to_owned());
+    info.home_term(first.status.term.0);
+    info.home_voters(first.voters());
+    info.home_witnesses(first.witnesses());
+    info.home_spare_voters(first.spare_voters());
     info.add_flag("home_relayed", first.status.is_relayed);
     info.add("home_leader_changes", changes);
-    info.add("home_recent_leader_changes", recent_changes);
+    info.home_recent_leader_changes(recent_changes);
     info.add("home_clock_lag_ms", first.status.lag);
     info.add("home_open_entries", first.status.open.0);
     info.add("home_open_bytes", first.status.open.1);
     info.add("home_draft_keys", first.status.draft.0);
     info.add("home_draft_bytes", first.status.draft.1);
 
+    let owned = |names: Vec<&str>| names.into_iter().map(str::to_owned).collect();
     for election in &all {
         let Some(range) = election.range else { return };
-        let line = format!(
-            "leader={},term={},voters={},witnesses={},spare_voters={}",
-            election.leader(),
-            election.status.term,
-            election.voters().join("|"),
-            election.witnesses().join("|"),
-            election.spare_voters()
-        );
-        info.add(&format!("home_range{range}"), line);
+        let line = ElectionInfo {
+            leader: election.leader().to_owned(),
+            term: election.status.term.0,
+            voters: owned(election.voters()),
+            witnesses: owned(election.witnesses()),
+            spare_voters: Some(election.spare_voters()),
+        };
+        info.range_election(range, line);
     }
 }
 
-fn clocks(shards: &Shards, info: &mut Info) {
+fn clocks(shards: &Shards, info: &mut InfoText) {
     let error = super::clock_error(shards);
     let status = match error {
-        Some(_) => "wrong",
+        Some(_) => ClockStatus::Wrong,
         None if shards
             .iter()
             .any(|shard| shard.host.site().is_clock_unverified()) =>
         {
-            "unverified"
+            ClockStatus::Unverified
         }
-        None => "ok",
+        None => ClockStatus::Ok,
     };
     let wrong = super::peer_clocks(shards)
         .into_iter()
         .filter(|(_, is_wrong)| *is_wrong);
 
-    info.add("clock_status", status);
-    info.add("clock_skew_ms", error.unwrap_or(0));
-    info.add(
-        "clock_faults",
-        shards.sum(|shard| shard.host.site().clock().faults),
-    );
-    info.add(
-        "clock_wrong_at",
-        wrong
-            .map(|(name, _)| name.to_string())
-            .collect::<Vec<_>>()
-            .join(","),
-    );
+    info.clock_status(status);
+    info.clock_skew_ms(error.unwrap_or(0));
+    info.clock_faults(shards.sum(|shard| shard.host.site().clock().faults));
+    info.clock_wrong_at(wrong.map(|(name, _)| name));
 }
 
-fn queues(server: &Server, info: &mut Info) {
+fn queues(server: &Server, info: &mut InfoText) {
     let queues = server
         .shards
         .iter()
         .flat_map(|shard| shard.requests.describe_queues(shard.host.site()));
-    for (number, queue) in queues.enumerate() {
-        info.add(&format!("queue{number}"), queue);
-    }
+    info.queues(queues);
 }
 
 /// Writes the settings that protect the data, without any secret, and those that differ from the truth.
-fn safety(server: &Server, info: &mut Info) {
+fn safety(server: &Server, info: &mut InfoText) {
     let config = &server.global.config;
     // A server that listens on loopback and announces another address is behind a proxy or a tunnel.
     let is_forwarded = config
@@ -827,23 +764,19 @@ fn safety(server: &Server, info: &mut Info) {
         .as_deref()
         .is_some_and(|address| !is_loopback(address));
 
-    info.add_flag("public_address", !config.is_local() || is_forwarded);
-    info.add_flag("public_http", !config.http.is_local());
-    info.add("users_without_password", server.acl.users().count_open());
-    info.add_flag("cluster_secret", config.has_secret());
+    info.public_address(!config.is_local() || is_forwarded);
+    info.public_http(!config.http.is_local());
+    info.users_without_password(server.acl.users().count_open());
+    info.cluster_secret(config.has_secret());
     info.add("cluster_secret_ids", config.secret_ids());
-    info.add_flag("tls_certificate", config.tls.cert_file.is_some());
-    info.add("fsync", config.fsync);
+    info.tls_certificate(config.tls.cert_file.is_some());
+    info.fsync(config.fsync);
 
-    let on_one_line = |text: &str| text.replace(['\r', '\n'], " ");
-    for (index, drift) in drift::find(server).iter().enumerate() {
-        info.add(&format!("drift{index}"), drift.check.name());
-        info.add(
-            &format!("drift{index}_problem"),
-            on_one_line(&drift.problem),
-        );
-        info.add(&format!("drift{index}_cure"), on_one_line(&drift.cure));
-    }
+    info.drifts(drift::find(server).into_iter().map(|drift| DriftInfo {
+        check: drift.check.name().to_owned(),
+        problem: drift.problem,
+        cure: drift.cure,
+    }));
 }
 
 /// Returns true if `HOST:PORT` names this machine.
@@ -856,7 +789,7 @@ fn is_loopback(address: &str) -> bool {
 }
 
 /// Writes the CPU time of the process, and that of the thread that executes commands.
-fn cpu(_: &Server, info: &mut Info) {
+fn cpu(_: &Server, info: &mut InfoText) {
     for (suffix, time) in ["", "_main_thread"].into_iter().zip(cpu_times()) {
         let Some([user, system]) = time else { continue };
         info.add(&format!("used_cpu_sys{suffix}"), format!("{system:.2}"));
@@ -866,64 +799,49 @@ fn cpu(_: &Server, info: &mut Info) {
 }
 
 /// Writes whether the keys are sharded, which is what Redis calls a cluster.
-fn cluster(server: &Server, info: &mut Info) {
-    info.add_flag("cluster_enabled", server.ranges.is_some());
+fn cluster(server: &Server, info: &mut InfoText) {
+    info.cluster_enabled(server.ranges.is_some());
     let (Some(ranges), Some(holding)) = (&server.ranges, &server.global.config.ranges) else {
         return;
     };
-    info.add(
-        "servers_of_other_regions",
-        ranges.unmapped_addresses().join(","),
-    );
-    info.add("ranges_total", holding.count);
-    info.add("ranges_held", format_ranges(&server.shards.ranges()));
+    info.servers_of_other_regions(ranges.unmapped_addresses());
+    info.ranges_total(holding.count);
+    info.ranges_held(server.shards.iter().map(Shard::range).collect());
     let Some((unserved, slots)) = super::unserved_ranges(server) else {
         return;
     };
 
     restores(server, info);
     let current = server.shards.iter().filter(|shard| shard.has_caught_up());
-    info.add(
-        "ranges_caught_up",
-        format_ranges(&current.map(Shard::range).collect::<Vec<_>>()),
-    );
-    info.add("ranges_unserved", format_ranges(&unserved));
-    info.add("slots_unserved", slots);
-    info.add("servers_joining", ranges.joining().join(","));
+    info.ranges_caught_up(current.map(Shard::range).collect());
+    info.ranges_unserved(unserved.clone());
+    info.slots_unserved(slots);
+    info.servers_joining(ranges.joining());
     let known = ranges
         .announcements()
         .into_iter()
         .map(|other| other.address);
-    info.add("servers_known", known.collect::<Vec<_>>().join(","));
-    info.add("server_address", ranges.address());
-    info.add("machine_memory", available_memory());
-    info.add("machine_id", format!("{:016x}", holding.start.id));
+    info.servers_known(known);
+    info.server_address(ranges.address());
+    info.machine_memory(available_memory());
+    info.machine_id(format!("{:016x}", holding.start.id));
 
     if let Some(layout) = ranges.ownership.layout() {
-        info.add(
-            "machine_ranges",
-            format_ranges(&layout.held_by(holding.start.id)),
-        );
-        info.add(
-            "machines_missing",
-            Vec::from_iter(layout.machines_of(&unserved)).join(","),
-        );
+        info.machine_ranges(layout.held_by(holding.start.id));
+        info.machines_missing(layout.machines_of(&unserved));
     }
     if let Some(problem) = ranges.ownership.layout_failure() {
-        info.add("assignment_problem", problem);
-        info.add_flag(
-            "assignment_denied",
-            matches!(problem, LayoutFailure::Denied(_)),
-        );
+        info.assignment_problem(problem.to_string());
+        info.assignment_denied(matches!(problem, LayoutFailure::Denied(_)));
     }
-    info.add_flag("draining", ranges.ownership.is_draining());
+    info.draining(ranges.ownership.is_draining());
     if let Some(problem) = ranges.ownership.release_problem(&server.process_view()) {
-        info.add("release_problem", problem);
+        info.release_problem(problem);
     }
 }
 
 /// Writes the ranges that a restore has made part of a new cluster, and the time since the latest of these restores.
-fn restores(server: &Server, info: &mut Info) {
+fn restores(server: &Server, info: &mut InfoText) {
     let age_of = |shard: &Shard| {
         let site = shard.host.site();
         Some((
@@ -931,15 +849,15 @@ fn restores(server: &Server, info: &mut Info) {
             site.now().saturating_sub(restore_time(site)?),
         ))
     };
-    let (ranges, ages): (Vec<_>, Vec<_>) = server.shards.iter().filter_map(age_of).unzip();
+    let (ranges, ages): (BTreeSet<_>, Vec<_>) = server.shards.iter().filter_map(age_of).unzip();
 
-    info.add("ranges_restored", format_ranges(&ranges));
+    info.ranges_restored(ranges);
     if let Some(age) = ages.into_iter().min() {
-        info.add("restore_age_seconds", age / 1000);
+        info.restore_age_seconds(age / 1000);
     }
 }
 
-fn keyspace(server: &Server, info: &mut Info) {
+fn keyspace(server: &Server, info: &mut InfoText) {
     let listed = server.listed_ranges();
     for database in 0..DATABASES {
         let sum = |count: fn(DatabaseStats) -> usize| {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::thread::sleep;
 use std::time::Duration;
 
-use quipu_server::format_ranges;
+use quipu_server::{Role, format_ranges};
 
 use super::plan::RangeSize;
 use super::state::ProcessState;
@@ -40,15 +40,10 @@ impl RangeHolder {
     pub(super) fn fetch(access: &Access) -> Result<Self, AdminError> {
         let id = access.execute(&["CLUSTER", "MYID"])?.concat();
         let hold = access.execute(&["CONFIG", "GET", "hold"])?.pop();
-        let info = access.execute(&["INFO", "cluster", "memory", "persistence", "replication"])?;
+        let hold = hold.unwrap_or_default();
         Ok(Self {
             access: access.clone(),
-            state: ProcessState::parse(
-                access.address(),
-                id,
-                &hold.unwrap_or_default(),
-                &info.concat(),
-            ),
+            state: ProcessState::new(access.address(), id, &hold, access.status()?)?,
         })
     }
 
@@ -68,8 +63,7 @@ impl RangeHolder {
         Ok(all)
     }
 
-    /// Returns the size of each range. The memory that no key accounts for is divided evenly. That is all of it for
-    /// releases up to 0.1.5, which cannot measure a range.
+    /// Returns the size of each range. The memory that no key accounts for is divided evenly.
     pub(super) fn measure(&self) -> Result<BTreeMap<u16, RangeSize>, AdminError> {
         let mut sizes = BTreeMap::new();
         for range in &self.state.held {
@@ -77,10 +71,7 @@ impl RangeHolder {
         }
 
         let of_keys = sizes.values().map(|size| size.memory).sum();
-        let rest = self
-            .state
-            .number("used_memory_dataset")
-            .saturating_sub(of_keys);
+        let rest = self.state.dataset.saturating_sub(of_keys);
         for size in sizes.values_mut() {
             size.memory += rest / self.state.held.len() as u64;
             size.snapshot = size.snapshot.min(size.memory);
@@ -94,19 +85,13 @@ impl RangeHolder {
         range: u16,
         target: &ProcessState,
     ) -> Result<Option<Shortfall>, AdminError> {
-        let reason = if self.has_preflight() {
-            let joining = match target.field("site_role") {
-                _ if target.held.contains(&range) => "none",
-                Some("voter") => "voter",
-                _ => "non-voter",
-            };
-            self.access
-                .execute(&["QUIPU.OBSTACLES", &range.to_string(), joining])?
-                .pop()
-        } else {
-            let reason = "the other voters have no majority, and this release cannot pass its vote on: start all voters";
-            self.state.is_needed_voter(range).then(|| reason.to_owned())
+        let joining = match target.status.site_role {
+            _ if target.held.contains(&range) => "none",
+            Some(Role::Voter) => "voter",
+            _ => "non-voter",
         };
+        let request = ["QUIPU.OBSTACLES", &range.to_string(), joining];
+        let reason = self.access.execute(&request)?.pop();
         Ok(reason.map(|reason| Shortfall::Departure {
             address: self.access.address(),
             range,
@@ -125,17 +110,12 @@ impl RangeHolder {
         Ok(own.map_or_else(|| self.access.address(), |[_, address, _]| address.clone()))
     }
 
-    /// Returns true if the process has the commands for the checks before a move, and `QUIPU.HOLD`. They came with this field.
-    fn has_preflight(&self) -> bool {
-        self.state.field("draining").is_some()
-    }
-
     fn measure_keys(&self, range: u16) -> Result<RangeSize, AdminError> {
         let mut size = RangeSize {
             memory: 0,
             snapshot: u64::MAX,
         };
-        let mut cursor = self.has_preflight().then_some(0_u64);
+        let mut cursor = Some(0_u64);
         while let Some(position) = cursor {
             let reply = self.access.execute(&[
                 "QUIPU.RANGESIZE",
@@ -201,11 +181,6 @@ impl RangeHolder {
 
     /// Asks the process to pass the home and the stocks of a range to `target`, rather than to any other holder.
     pub(super) fn name_successor(&self, range: u16, target: &Self) -> Result<(), AdminError> {
-        // Releases up to 0.1.4 lack the command.
-        if self.state.machine().is_none() {
-            return Ok(());
-        }
-
         // The target refuses to list members while it loads any range.
         let address = poll(MOVE_TIMEOUT, || {
             Self::fetch(&target.access)?;
@@ -306,7 +281,7 @@ impl RangeHolder {
 
             match state
                 .nats_problem()
-                .or_else(|| state.field("release_problem"))
+                .or(state.status.release_problem.as_deref())
             {
                 Some(problem) if last_healthy.elapsed() > RETRY_TIMEOUT => {
                     return Err(failed(problem));
@@ -332,7 +307,7 @@ impl RangeHolder {
     }
 
     /// Sets the wanted ranges by compare-and-swap. Returns false, and changes nothing, if they are not the `expected`
-    /// ones. Releases up to 0.1.5 need two requests for that, so a change between those is overwritten.
+    /// ones.
     fn replace_hold(
         &self,
         expected: &BTreeSet<u16>,
@@ -340,16 +315,8 @@ impl RangeHolder {
     ) -> Result<bool, AdminError> {
         let list = format_ranges(ranges);
         let value = if list.is_empty() { "none" } else { &list };
-        if self.has_preflight() {
-            let request = ["QUIPU.HOLD", &format_ranges(expected), value];
-            return Ok(self.access.execute(&request)? == ["1"]);
-        }
-
-        if self.refetch()?.wanted != *expected {
-            return Ok(false);
-        }
-        self.access.execute(&["CONFIG", "SET", "hold", value])?;
-        Ok(true)
+        let request = ["QUIPU.HOLD", &format_ranges(expected), value];
+        Ok(self.access.execute(&request)? == ["1"])
     }
 
     fn not_released(&self, range: u16, reason: &str) -> AdminError {
@@ -368,10 +335,16 @@ pub(super) fn all_holders(server: &Access) -> Result<Vec<RangeHolder>, AdminErro
         .lines()
         .filter_map(|node| node.split([' ', '@']).nth(1))
         .collect();
-    Ok(addresses
-        .into_iter()
-        .filter_map(|address| RangeHolder::fetch(&server.with_address(address)).ok())
-        .collect())
+
+    let mut holders = Vec::new();
+    for address in addresses {
+        match RangeHolder::fetch(&server.with_address(address)) {
+            Ok(holder) => holders.push(holder),
+            Err(error @ AdminError::TooOldToMove { .. }) => return Err(error),
+            Err(_) => {}
+        }
+    }
+    Ok(holders)
 }
 
 /// The result of one attempt. The outer error is final, and the inner one counts only after a timeout.

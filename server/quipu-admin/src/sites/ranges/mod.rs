@@ -164,9 +164,6 @@ impl<'a> Mover<'a> {
                 range,
             });
         }
-        if state.machine().is_none() && state.held.union(&state.wanted).count() == 1 {
-            return Err(AdminError::CannotDrain(from.address()));
-        }
 
         // The processes of a machine share the directory of a range.
         let targets = target.with_siblings()?;
@@ -269,9 +266,6 @@ type DrainParties = (Vec<RangeHolder>, Vec<RangeHolder>);
 /// Finds the processes for a drain. The one at the given address is last, so that an interrupted drain can be repeated.
 fn survey(machine: &Access, targets: &[Access]) -> Attempt<DrainParties> {
     let first = RangeHolder::fetch(machine)?;
-    if first.state.machine().is_none() {
-        return Err(AdminError::CannotDrain(machine.address()));
-    }
     let targets = targets
         .iter()
         .map(RangeHolder::fetch)
@@ -292,9 +286,9 @@ fn survey(machine: &Access, targets: &[Access]) -> Attempt<DrainParties> {
         }
     }
     // Ranges would lose a copy although their new machine has been started.
-    let joining = first.state.field("servers_joining").unwrap_or_default();
+    let joining = &first.state.status.servers_joining;
     if !joining.is_empty() && targets.is_empty() {
-        return Ok(Err(AdminError::StillJoining(joining.to_owned())));
+        return Ok(Err(AdminError::StillJoining(joining.join(","))));
     }
     if others.is_empty() {
         return Ok(Err(AdminError::NoTarget));

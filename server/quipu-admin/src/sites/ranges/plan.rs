@@ -10,7 +10,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use quipu_server::format_ranges;
+use quipu_server::{Role, format_ranges};
 
 use super::state::ProcessState;
 use crate::error::Shortfall;
@@ -119,14 +119,13 @@ impl MovePlan<'_> {
         // The processes of a machine share the directory of a range, so only one can have it.
         let is_blocked =
             !process.has(range) && self.machine_of(target).any(|other| other.has(range));
-        let is_leaving = process.number("draining") == 1;
         let is_on_machine = self
             .machine_of(target)
             .any(|other| other.wanted.contains(&range));
         (
             [
                 is_blocked,
-                is_leaving,
+                process.is_draining,
                 is_on_machine,
                 lacks_room,
                 !process.has(range),
@@ -140,7 +139,7 @@ impl MovePlan<'_> {
         let target = self.targets[at];
         let check = |limit: u64, name, shares: &dyn Fn(&ProcessState) -> bool| {
             let processes = || self.targets.iter().filter(|other| shares(other));
-            let used = processes().map(|other| other.number("used_memory")).sum();
+            let used = processes().map(|other| other.status.used_memory).sum();
             let free = self.allowance.of(limit).saturating_sub(used);
             let needed = self
                 .arriving(shares)
@@ -157,15 +156,17 @@ impl MovePlan<'_> {
             })
         };
 
-        let of_machine = match target.number("machine_memory") {
-            0 => target.number("total_system_memory"),
-            bytes => bytes,
-        };
-        check(target.number("maxmemory"), "maxmemory", &|other| {
+        // A size of zero is unknown.
+        let sizes = [
+            target.status.machine_memory,
+            target.status.total_system_memory,
+        ];
+        let of_machine = sizes.into_iter().flatten().find(|bytes| *bytes > 0);
+        check(target.status.maxmemory, "maxmemory", &|other| {
             other.id == target.id
         })
         .or_else(|| {
-            check(of_machine, "the machine's memory", &|other| {
+            check(of_machine?, "the machine's memory", &|other| {
                 other.is_beside(target)
             })
         })
@@ -175,9 +176,10 @@ impl MovePlan<'_> {
     fn lack_of_disk(&self, at: usize) -> Option<Shortfall> {
         let measured = self
             .machine_of(at)
-            .filter(|other| other.number("disk_size_bytes") > 0);
-        let fullest = measured.min_by_key(|other| other.number("disk_free_bytes"))?;
-        let free = self.allowance.of(fullest.number("disk_free_bytes"));
+            .filter(|other| other.status.disk_size_bytes > Some(0))
+            .filter_map(|other| Some((other, other.status.disk_free_bytes?)));
+        let (fullest, free) = measured.min_by_key(|(_, free)| *free)?;
+        let free = self.allowance.of(free);
 
         let arriving = || self.arriving(|other| other.is_beside(fullest));
         let needed = arriving().map(|planned| 2 * planned.size.snapshot).sum();
@@ -219,7 +221,7 @@ fn unavailable(process: &ProcessState) -> Option<Shortfall> {
         });
     }
 
-    if process.field("shared_log").is_none() {
+    if process.status.shared_log.is_none() {
         return Some(Shortfall::NoSharedLog(address));
     }
 
@@ -230,19 +232,15 @@ fn unavailable(process: &ProcessState) -> Option<Shortfall> {
 
 /// Returns the reason why a range would have no server after its move to a target.
 fn unsuitable(source: &ProcessState, target: &ProcessState) -> Option<Shortfall> {
-    let is_unknown = source
-        .field("servers_known")
-        .zip(target.field("server_address"))
-        .is_some_and(|(known, address)| !known.split(',').any(|other| other == address));
-    let counts = source
-        .field("ranges_total")
-        .zip(target.field("ranges_total"));
+    let address = target.status.server_address.as_ref();
+    let is_unknown = address.is_some_and(|it| !source.status.servers_known.contains(it));
+    let counts = source.status.ranges_total.zip(target.status.ranges_total);
 
-    let reason = if target.field("site_role") == Some("witness") {
+    let reason = if target.status.site_role == Some(Role::Witness) {
         "it is a witness, which has no data"
-    } else if target.number("slave_read_only") == 1 {
+    } else if target.status.slave_read_only == Some(true) {
         "it is a read replica"
-    } else if target.number("draining") == 1 {
+    } else if target.is_draining {
         "it is being drained itself"
     } else if counts.is_some_and(|(ours, theirs)| ours != theirs) {
         "it has another value of --ranges"
@@ -264,19 +262,16 @@ fn list<'a>(moves: impl Iterator<Item = &'a PlannedMove>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::status_with;
 
     /// Returns a process of the machine that its first letter names.
     fn process(name: &str, hold: &str, fields: &str) -> ProcessState {
-        let info = format!(
-            "machine_id:{} ranges_held:{hold} used_memory:100 shared_log:up {fields}",
+        let status = status_with(&format!(
+            "machine_id:{} ranges_held:{hold} ranges_caught_up:{hold} draining:0 used_memory:100 \
+             used_memory_dataset:0 shared_log:link=up,lag_bytes=0 {fields}",
             &name[..1]
-        );
-        ProcessState::parse(
-            name.to_owned(),
-            name.to_owned(),
-            hold,
-            &info.replace(' ', "\n"),
-        )
+        ));
+        ProcessState::new(name.to_owned(), name.to_owned(), hold, status).unwrap()
     }
 
     /// Drains the ranges 0 and 1, of 100 bytes each. Returns their targets, and the shortfalls.
@@ -356,10 +351,14 @@ mod tests {
     }
 
     #[test]
-    fn the_last_vote_of_a_majority_is_needed() {
-        let info = "site:a home_range0:voters=a|b|c,spare_voters=0 home_range1:voters=a|b|c,spare_voters=1 \
-            home_range2:voters=b|c|d,spare_voters=0";
-        let needed = [0, 1, 2, 3].map(|range| process("a", "0-3", info).is_needed_voter(range));
-        assert_eq!(needed, [true, false, false, false]);
+    fn a_server_that_does_not_say_whether_it_is_draining_is_refused() {
+        let status = status_with(
+            "quipu_version:0.1.5 machine_id:a ranges_held:0 ranges_caught_up:0 used_memory_dataset:0",
+        );
+        let error = ProcessState::new("a:1".to_owned(), String::new(), "0", status).unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "a:1 runs Quipu 0.1.5, and moves need 0.1.6 or later: upgrade it first"
+        );
     }
 }

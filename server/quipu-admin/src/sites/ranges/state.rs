@@ -1,10 +1,11 @@
 //! The state of a running process, as far as a move depends on it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use quipu_server::info::ServerStatus;
 use quipu_server::numbers;
 
-use crate::sites::election::parse_info_fields;
+use crate::error::AdminError;
 
 /// The ranges and the resources of a process.
 #[derive(Clone, Debug)]
@@ -12,56 +13,66 @@ pub(super) struct ProcessState {
     /// The address under which it was asked.
     pub(super) address: String,
     pub(super) id: String,
+    /// The ID that all processes of its machine share.
+    machine: String,
     /// Its setting `hold`. It may not have received all of these yet.
     pub(super) wanted: BTreeSet<u16>,
     /// The ranges of which it has data, even if it no longer should.
     pub(super) held: BTreeSet<u16>,
-    /// The fields of `INFO`. Earlier releases lack some.
-    info: BTreeMap<String, String>,
+    /// The held ranges that it has received completely.
+    caught_up: BTreeSet<u16>,
+    pub(super) is_draining: bool,
+    /// The memory of its keys, in bytes.
+    pub(super) dataset: u64,
+    pub(super) status: ServerStatus,
 }
 
 impl ProcessState {
-    pub(super) fn parse(address: String, id: String, hold: &str, info: &str) -> Self {
-        let fields = parse_info_fields(info).into_iter();
-        let info: BTreeMap<_, _> = fields
-            .map(|(name, value)| (name.to_owned(), value.to_owned()))
-            .collect();
-        Self {
+    /// `wanted` is the setting `hold`.
+    ///
+    /// Fails if the status lacks a field on which a move depends. Every sharded site since 0.1.6 has them all.
+    pub(super) fn new(
+        address: String,
+        id: String,
+        wanted: &str,
+        status: ServerStatus,
+    ) -> Result<Self, AdminError> {
+        let ServerStatus {
+            machine_id: Some(machine),
+            ranges_held: Some(held),
+            ranges_caught_up: Some(caught_up),
+            draining: Some(is_draining),
+            used_memory_dataset: Some(dataset),
+            ..
+        } = status.clone()
+        else {
+            return Err(AdminError::TooOldToMove {
+                address,
+                version: status.quipu_version,
+            });
+        };
+
+        Ok(Self {
             address,
             id,
-            wanted: parse_ranges(Some(hold)),
-            held: parse_ranges(info.get("ranges_held").map(String::as_str)),
-            info,
-        }
+            machine,
+            wanted: numbers(wanted).into_iter().flatten().collect(),
+            held,
+            caught_up,
+            is_draining,
+            dataset,
+            status,
+        })
     }
 
-    pub(super) fn field(&self, name: &str) -> Option<&str> {
-        self.info.get(name).map(String::as_str)
-    }
-
-    /// Returns a numeric field, or 0 if it is missing.
-    pub(super) fn number(&self, name: &str) -> u64 {
-        self.field(name)
-            .and_then(|text| text.parse().ok())
-            .unwrap_or(0)
-    }
-
-    /// Returns the id that all processes of its machine share. Witnesses and releases up to 0.1.4 report none.
-    pub(super) fn machine(&self) -> Option<&str> {
-        self.field("machine_id")
-    }
-
-    /// Returns the ranges of all processes of its machine, according to the layout.
+    /// Returns the ranges of all processes of its machine, according to the layout. It is empty without a layout.
     pub(super) fn machine_ranges(&self) -> BTreeSet<u16> {
-        parse_ranges(self.field("machine_ranges"))
+        self.status.machine_ranges.clone().unwrap_or_default()
     }
 
     /// Returns the wanted ranges that it has not received completely.
     pub(super) fn loading(&self) -> BTreeSet<u16> {
-        let caught_up = self
-            .field("ranges_caught_up")
-            .or_else(|| self.field("ranges_held"));
-        &self.wanted - &parse_ranges(caught_up)
+        &self.wanted - &self.caught_up
     }
 
     pub(super) fn has(&self, range: u16) -> bool {
@@ -70,33 +81,15 @@ impl ProcessState {
 
     /// Returns true if both are processes of one machine.
     pub(super) fn is_beside(&self, other: &Self) -> bool {
-        self.id == other.id || self.machine().is_some() && self.machine() == other.machine()
+        self.id == other.id || self.machine == other.machine
     }
 
     /// Returns the failure of NATS that keeps the process from moving ranges.
     pub(super) fn nats_problem(&self) -> Option<&str> {
-        // Without access to the layout, ranges move all the same. They always do in 0.1.5, which lacks this field.
-        let needs_layout = self.field("assignment_denied") == Some("0");
-        self.field("shared_log_problem")
-            .or_else(|| self.field("assignment_problem").filter(|_| needs_layout))
+        // Without the permission to access the layout, ranges move all the same.
+        let needs_layout = self.status.assignment_denied == Some(false);
+        let of_layout = self.status.assignment_problem.as_deref();
+        let of_log = self.status.shared_log_problem.as_deref();
+        of_log.or(of_layout.filter(|_| needs_layout))
     }
-
-    /// Returns true if the elected home of a range has no majority without the vote of this process.
-    pub(super) fn is_needed_voter(&self, range: u16) -> bool {
-        let line = self
-            .field(&format!("home_range{range}"))
-            .unwrap_or_default();
-        let part = |name| line.split(',').find_map(|part| part.strip_prefix(name));
-        let votes = |voters: &str| {
-            voters
-                .split('|')
-                .any(|voter| Some(voter) == self.field("site"))
-        };
-        part("voters=").is_some_and(votes)
-            && part("spare_voters=").and_then(|spare| spare.parse::<i64>().ok()) < Some(1)
-    }
-}
-
-fn parse_ranges(text: Option<&str>) -> BTreeSet<u16> {
-    text.and_then(numbers).into_iter().flatten().collect()
 }
