@@ -3,6 +3,8 @@
 //! Such a store has the same keys as the leader of an elected home, but another clock. A key that one site shows as
 //! expired must not reappear at another, so only an entry in the log may find that a key has expired. That entry records
 //! its time, and every later read waits for it.
+//!
+//! A command opts in with the flag [`PLAIN_READ`](crate::command::flag::PLAIN_READ). Any other goes through the log.
 
 use crate::causal::INTERVAL;
 use crate::command::CommandSpec;
@@ -12,19 +14,7 @@ use crate::mode::Mode;
 use crate::store::{Policy, Store};
 use crate::types::{Fields, Kind, Stream};
 
-/// Returns true if a command only reads the keys that it declares, and its reply names neither a clock nor a site.
-pub fn is_plain_read(command: &CommandSpec) -> bool {
-    let is_local = ["object|", "memory|"]
-        .iter()
-        .any(|prefix| command.name.starts_with(prefix));
-    let has_effects = command.writes || command.is_script() || command.publishes();
-
-    command.is_portable()
-        && command.blocking.is_none()
-        && !(has_effects || is_local || command.reads_by_pattern() || command.name.ends_with("ttl"))
-}
-
-/// Returns true if a [plain read](is_plain_read) has the same reply here as at the leader.
+/// Returns true if a [plain read](crate::command::flag::PLAIN_READ) has the same reply here as at the leader.
 pub fn has_same_reply(
     store: &Store,
     database: Database,
@@ -64,5 +54,58 @@ pub(crate) fn has_no_other_clock(content: Content<'_>) -> bool {
             true
         }
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::command::flag::PLAIN_READ;
+    use crate::command::{COMMANDS, CommandSpec};
+    use crate::testing::{pass, say, say_all, store_at};
+
+    const NOW: u64 = 1_700_000_000_000;
+
+    /// One key of each type that the templates name. Each has one element, so that even a sample is always the same.
+    const KEYS: &str = "SET k v; INCR n; SADD s v; HSET h v 1; RPUSH l v; ZADD z 1 v; XADD x 1-1 v 1; PFADD p v; \
+                        GEOADD g 1 1 v; HEXPIRE h 900 FIELDS 1 v";
+
+    /// Returns a command line for each template of the draft's tests.
+    fn calls() -> impl Iterator<Item = String> {
+        let templates = include_str!("draft/tests/commands.txt").lines();
+        templates.filter(|line| !line.starts_with('#')).map(|line| {
+            let line = line.replace("$a", "k").replace("$i", "1");
+            line.replace(['$', '?'], "").trim().to_owned()
+        })
+    }
+
+    #[test]
+    fn a_plain_read_has_one_reply_at_sites_with_different_clocks() {
+        let mut paris = store_at("paris", 1, NOW);
+        say_all(&mut paris, KEYS);
+        for key in "k n s h l z x p g".split(' ') {
+            say(&mut paris, &format!("EXPIRE {key} 900"));
+        }
+        let mut tokyo = store_at("tokyo", 1, NOW + 60_000);
+        pass(&mut paris, &mut tokyo);
+        assert_ne!(say(&mut paris, "TTL k"), say(&mut tokyo, "TTL k"));
+
+        let mut untested: Vec<_> = COMMANDS.iter().filter(|it| it.has(PLAIN_READ)).collect();
+        for line in calls() {
+            let command = CommandSpec::find(&Vec::from_iter(line.split(' ')));
+            if let Some(command) = command.filter(|it| it.has(PLAIN_READ)) {
+                assert_eq!(say(&mut paris, &line), say(&mut tokyo, &line), "{line}");
+                untested.retain(|other| other.id != command.id);
+            }
+        }
+        assert_eq!(Vec::from_iter(untested.iter().map(|it| it.name)), [""; 0]);
+    }
+
+    #[test]
+    fn a_plain_read_has_no_effect_and_declares_all_its_keys() {
+        for command in COMMANDS.iter().filter(|it| it.has(PLAIN_READ)) {
+            let has_effects = command.writes || command.is_script() || command.blocking.is_some();
+            let declares_keys = command.is_portable() && !command.reads_by_pattern();
+            assert!(!has_effects && declares_keys, "{}", command.name);
+        }
     }
 }

@@ -9,7 +9,7 @@
 //! - its reply could differ at the leader: see [`strong_reads`];
 //! - its connection has another request in the log, which keeps the order of a pipeline.
 
-use quipu_store::{CommandSpec, ELECTED, strong_reads};
+use quipu_store::{CommandSpec, ELECTED, flag, strong_reads};
 
 use super::host::Environment;
 use crate::consensus::Raft;
@@ -28,7 +28,7 @@ pub(crate) fn only_reads(task: &Task) -> bool {
         && task
             .commands
             .iter()
-            .all(|args| CommandSpec::find(args).is_some_and(strong_reads::is_plain_read))
+            .all(|args| CommandSpec::find(args).is_some_and(|it| it.has(flag::PLAIN_READ)))
 }
 
 /// Begins a round for the new held requests, and answers or releases those whose round has ended. Returns true if it has

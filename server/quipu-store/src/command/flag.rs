@@ -92,6 +92,9 @@ pub(super) const OWN_CATEGORIES: Flags = 1 << 51;
 pub const KEEPS_CACHING: Flags = 1 << 52;
 /// Changes elements that it finds by their positions, so its effect depends on the order of other writes.
 pub const BY_POSITION: Flags = 1 << 53;
+/// Only reads the keys that it declares, and its reply depends on neither the clock nor the site. On a strong key, it
+/// needs [no entry in the log](crate::strong_reads).
+pub const PLAIN_READ: Flags = 1 << 54;
 
 /// Lists or changes homes or modes. No mode applies to it, so that it works while a home is lost.
 pub const CONFIGURES: Flags = 1 << 60;
