@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::Duration;
 
-use quipu_harness::run::program::Scratch;
+use quipu_harness::run::program::scratch_directory;
 use quipu_harness::world::lockstep::{Program, Runtime};
 use quipu_lessons::grade::{Progress, Rules, SHRINKING, Seeds, Subject, grade};
 
@@ -44,7 +44,7 @@ fn grade_source(source: &str, task: &str) -> String {
 }
 
 fn grade_from_seed(source: &str, task: &str, first: Option<u64>) -> String {
-    let scratch = Scratch::create().unwrap();
+    let scratch = scratch_directory(&std::env::temp_dir()).unwrap();
     let file = scratch.path().join("node.cjs");
     std::fs::write(&file, source).unwrap();
 

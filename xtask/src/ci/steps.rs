@@ -235,7 +235,7 @@ pub(super) const RELEASE: &[Step] = &[
         .reading(RUST).computing(),
     step("firefox", "Follow a learner through the course in Firefox", FIREFOX_TOOLS, web::check_firefox)
         .reading(COURSE),
-    step("all-proofs", "Check the proofs with Coq, changed or not", &[proofs::COQ], |root| print(proofs::check(root)))
+    step("all-proofs", "Check the proofs with Coq, changed or not", proofs::TOOLS, |root| print(proofs::check(root)))
         .reading(PROOFS).computing(),
 ];
 
@@ -316,7 +316,7 @@ fn unreleased_proofs(root: &Path) -> Result<()> {
         return Ok(());
     }
 
-    tools::ensure(root, &[proofs::COQ])?;
+    tools::ensure(root, proofs::TOOLS)?;
     print(proofs::check(root))
 }
 

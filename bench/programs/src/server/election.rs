@@ -13,7 +13,6 @@ use anyhow::{Context, Result, anyhow, bail};
 use quipu_testkit::Proxy;
 
 use super::client::Client;
-use super::home::format_thousands;
 use super::servers::{Load, Server};
 use super::{NO_ROW, Options, Table, median};
 
@@ -440,5 +439,16 @@ impl PlainWrites {
                 .unwrap_or_else(|_| Err(anyhow!("the client of the locks has panicked")))?;
             rate.map(drop)
         })
+    }
+}
+
+/// Formats a number rounded to thousands, such as `1,234,000`.
+fn format_thousands(number: f64) -> String {
+    let digits = format!("{:.0}", number / 1000.0);
+    let (millions, rest) = digits.split_at(digits.len().saturating_sub(3));
+    if millions.is_empty() {
+        format!("{rest},000")
+    } else {
+        format!("{millions},{rest},000")
     }
 }

@@ -4,7 +4,7 @@
 //! servers in turn, and results are compared within a round, so that a temporary slowdown of the machine affects both.
 //! Tables go to stdout, and progress to stderr.
 //!
-//! - `redis.rs`, `valkey.rs`, `memory.rs`, `scale.rs`, `latency/`, `lua.rs`, `large.rs`, `home.rs`, `election.rs`,
+//! - `valkey.rs`, `memory.rs`, `scale.rs`, `latency/`, `lua.rs`, `large.rs`, `election.rs`,
 //!   `counting.rs`, `views.rs`, `strong/`: the parts, each of which prints a table.
 //! - `servers.rs`: the processes. `client.rs`: a connection to one of them. `shapes.rs`: typical keys.
 //! - `closed_loop.rs`: a load generator that takes less CPU time than `redis-benchmark`.
@@ -13,12 +13,10 @@ mod client;
 mod closed_loop;
 mod counting;
 mod election;
-mod home;
 mod large;
 mod latency;
 mod lua;
 mod memory;
-mod redis;
 mod scale;
 mod servers;
 mod shapes;
@@ -42,7 +40,6 @@ Measure `quipu serve` beside Redis and Valkey. Use a quiet machine with two core
 Usage: cargo xtask bench server [PART]... [OPTIONS]
 
 Parts (default: all, over an hour):
-  redis      INCR beside Redis without persistence; the bytes between sites
   valkey     21 workloads beside Valkey, both with a replica and a sync each second
   strong     The recommended configuration, with failover, strong keys, TLS and users, beside Valkey and etcd
   memory     Resident bytes of counters, rate limits, sessions, carts and other small keys, beside Valkey
@@ -52,14 +49,13 @@ Parts (default: all, over an hour):
   latency    p99 and p99.9 latency at a fixed rate beside Valkey, in the steady state and during snapshots of a million keys
   lua        CPU time of Lua programs that call no command, beside Redis
   large      Peak memory with one large value, beside Valkey; needs ten times its size on disk
-  home       Pipelines to the home, as a share of the home's own rate
   decisions  Latency and throughput of locks with a fixed and an elected home, at round trips of 0 and 80 ms
   plain      CPU time and instructions of plain writes with an elected home, as multiples of a fixed one
 
 Options:
   --program FILE   Measure this `quipu` instead of a new release build
   --valkey FILE    Use this `valkey-server` instead of the one on the PATH or from conda-forge
-  --rounds N       Rounds of which the median is shown (default: 3 for valkey, strong, counting, scale and decisions, 9 for home and plain, otherwise 5)
+  --rounds N       Rounds of which the median is shown (default: 3 for valkey, strong, counting, scale and decisions, 9 for plain, otherwise 5)
   --only TEXT      Measure only the rows of one part with this text in their name; can be repeated.
                    For valkey, also print the wall time and the CPU times of one command
   --rate N         Requests per second for latency (default: 20000)
@@ -79,8 +75,7 @@ Exit codes: 0 all targets are met, 1 a result was wrong, 2 invalid command line,
 /// Measures one part, prints its table, and returns the targets that it has missed.
 type Part = fn(&Options) -> Result<Vec<String>>;
 
-const PARTS: [(&str, Part); 13] = [
-    ("redis", redis::measure),
+const PARTS: [(&str, Part); 11] = [
     ("valkey", valkey::measure),
     ("strong", strong::measure),
     ("memory", memory::measure),
@@ -90,7 +85,6 @@ const PARTS: [(&str, Part); 13] = [
     ("latency", latency::measure),
     ("lua", lua::measure),
     ("large", large::measure),
-    ("home", home::measure),
     ("decisions", election::measure_decisions),
     ("plain", election::measure_plain_writes),
 ];
@@ -140,8 +134,8 @@ impl Options {
             }
         }
 
-        if !options.only.is_empty() && !matches!(&options.parts[..], [part] if part != "redis") {
-            bail!("--only needs one part other than redis, as in `valkey --only GET`");
+        if !options.only.is_empty() && options.parts.len() != 1 {
+            bail!("--only needs one part, as in `valkey --only GET`");
         }
         Ok(options)
     }

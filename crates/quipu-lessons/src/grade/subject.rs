@@ -248,11 +248,12 @@ fn in_lock_step<T>(
 ) -> Result<T, SubjectError> {
     use std::sync::Arc;
 
-    use quipu_harness::run::program::Scratch;
+    use quipu_harness::run::program::scratch_directory;
     use quipu_harness::world::lockstep::{self, EscapeSlot};
     use quipu_harness::world::process::{NodeNames, ProcessConfig};
 
-    let scratch = Scratch::create().map_err(|error| SubjectError::TempDir(Arc::new(error)))?;
+    let scratch = scratch_directory(&std::env::temp_dir())
+        .map_err(|error| SubjectError::TempDir(Arc::new(error)))?;
     let config = ProcessConfig {
         launch: program.clone(),
         node_count: cluster.node_count,

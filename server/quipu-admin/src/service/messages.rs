@@ -7,11 +7,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use quipu_server::{Level, LogFormat};
 use serde_json::json;
+use time::UtcDateTime;
 
 use super::error::ServiceError;
-
-const SECOND: u64 = 1000;
-const DAY: u64 = 86_400 * SECOND;
 
 /// The destination and format of log messages.
 pub(super) struct Messages {
@@ -108,33 +106,12 @@ fn unix_millis() -> u64 {
 
 /// Formats milliseconds since 1970 as an RFC 3339 time in UTC.
 fn timestamp(millis: u64) -> String {
-    let days = millis / DAY;
-    let rest = millis % DAY;
-    let (year, month, day) = date(days);
-    let hours = rest / (3600 * SECOND);
-    let minutes = rest / (60 * SECOND) % 60;
-    let seconds = rest / SECOND % 60;
-    let millis = rest % SECOND;
-    format!("{year:04}-{month:02}-{day:02}T{hours:02}:{minutes:02}:{seconds:02}.{millis:03}Z")
-}
-
-/// Converts days since 1970 to year, month and day.
-///
-/// The calculation counts years from March, so that a leap day is the last day of its year.
-const fn date(days: u64) -> (u64, u64, u64) {
-    // Days since 1 March of the year 0, in eras of 400 years.
-    let days = days + 719_468;
-    let era = days / 146_097;
-    let day_of_era = days % 146_097;
-    let year = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year + year / 4 - year / 100);
-    let month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month + 2) / 5 + 1;
-    let is_next_year = month >= 10;
-    (
-        era * 400 + year + is_next_year as u64,
-        if is_next_year { month - 9 } else { month + 3 },
-        day,
+    let nanos = i128::from(millis) * 1_000_000;
+    let time = UtcDateTime::from_unix_timestamp_nanos(nanos).unwrap_or(UtcDateTime::MAX);
+    let (hours, minutes, seconds, millis) = time.as_hms_milli();
+    format!(
+        "{}T{hours:02}:{minutes:02}:{seconds:02}.{millis:03}Z",
+        time.date()
     )
 }
 

@@ -7,7 +7,6 @@
 //! Invariants: a theorem is listed if and only if its file declares it with the keyword `Theorem`. The only permitted
 //! assumption is functional extensionality. Anything left unproved fails the check, whatever it is called.
 
-mod compile;
 mod listing;
 mod source;
 
@@ -17,14 +16,17 @@ use std::process::Command;
 
 use anyhow::{Context, Result, anyhow, bail};
 
-use crate::command::{cores, run_quietly};
+use crate::command::{cores, run, run_quietly};
 use crate::tools::{self, Tool};
 use crate::{dirs, tree};
 use listing::CheckedTheorem;
 use source::{Source, TheoremDeclaration};
 
-/// Coq, whose package also has `coqdep` and `coqchk`.
-pub(crate) const COQ: Tool = Tool::Debian("coqc", "coq");
+/// Coq, whose package also has `coq_makefile` and `coqchk`.
+const COQ: Tool = Tool::Debian("coqc", "coq");
+
+/// The programs that check the proofs.
+pub(crate) const TOOLS: &[Tool] = &[COQ, Tool::Debian("make", "make")];
 
 /// The options that define the library name, as in `From Quipu Require Import Lattice.`
 const LIBRARY: [&str; 3] = ["-Q", ".", "Quipu"];
@@ -34,7 +36,7 @@ const SPECIFICATION: &str = "specification.json";
 
 /// Checks all proofs. Returns the last line to print.
 pub(crate) fn check(root: &Path) -> Result<String> {
-    tools::ensure(root, &[COQ])?;
+    tools::ensure(root, TOOLS)?;
     let sources = read_all(&root.join("proofs"))?;
     let violations: Vec<String> = sources.iter().flat_map(Source::violations).collect();
     if !violations.is_empty() {
@@ -42,8 +44,7 @@ pub(crate) fn check(root: &Path) -> Result<String> {
     }
 
     let directory = copy_to(&root.join("target/proofs"), &sources)?;
-    let workers = cores();
-    compile::compile_all(&directory, &sources, workers)?;
+    compile(&directory, &sources)?;
 
     let listed = query_assumptions(&directory, &sources)?;
     print!("{}", listing::format(&listed));
@@ -63,12 +64,11 @@ pub(crate) fn check(root: &Path) -> Result<String> {
 
 /// Compiles the proofs and replaces the committed specification by the extracted one.
 pub(crate) fn bless(root: &Path) -> Result<String> {
-    tools::ensure(root, &[COQ])?;
+    tools::ensure(root, TOOLS)?;
     let sources = read_all(&root.join("proofs"))?;
 
     let directory = copy_to(&root.join("target/proofs"), &sources)?;
-    let workers = cores();
-    compile::compile_all(&directory, &sources, workers)?;
+    compile(&directory, &sources)?;
 
     let extracted = directory.join(SPECIFICATION);
     let committed = root.join("proofs").join(SPECIFICATION);
@@ -105,6 +105,19 @@ fn copy_to(directory: &Path, sources: &[Source]) -> Result<PathBuf> {
         fs::write(&path, source.text()).with_context(|| cannot("write", &path))?;
     }
     Ok(directory.to_path_buf())
+}
+
+/// Compiles all files in the order of their dependencies, on all cores. The first error stops it.
+fn compile(directory: &Path, sources: &[Source]) -> Result<()> {
+    let mut generate = coq("coq_makefile", directory);
+    generate.args(sources.iter().map(Source::file));
+    run_quietly(generate.args(["-o", "Makefile"]), &[0])?;
+
+    run(Command::new("make").current_dir(directory).args([
+        "--no-print-directory",
+        "--jobs",
+        &cores().to_string(),
+    ]))
 }
 
 /// Asks Coq for the assumptions of each theorem.

@@ -8,9 +8,10 @@ use std::ops::ControlFlow;
 use super::run;
 use crate::history::{Options, Plan, Progress, Run, SetupError};
 use crate::world::lockstep::{self, Escape, EscapeSlot, Program};
-pub use crate::world::process::Scratch;
+pub use crate::world::process::directories::scratch_directory;
 use crate::world::process::{ProcessConfig, StartError};
 pub use divergence::Divergence;
+pub use tempfile::TempDir;
 
 /// The reason why a run of a program has no verdict.
 #[derive(Debug)]

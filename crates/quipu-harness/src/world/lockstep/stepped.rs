@@ -5,11 +5,12 @@ use std::fs::{self, File};
 
 use quipu_maelstrom::{parse_raw_line, write_raw_line};
 use quipu_node::Time;
+use tempfile::TempDir;
 
 use super::node::Node;
 use super::program::Program;
-use crate::world::process::Scratch;
 use crate::world::process::children::{ChildEvent, ChildEventKind};
+use crate::world::process::directories::scratch_directory;
 use crate::world::process::mistakes::quoted;
 use crate::world::process::scheduler::NodeStart;
 use crate::world::stepped::{Instance, Launcher, Message, Output, Start, Stopped};
@@ -36,7 +37,7 @@ impl Launcher for Program {
 struct Stepped {
     node: Node,
     line_id: u64,
-    _directory: Scratch,
+    _directory: TempDir,
 }
 
 impl Instance for Stepped {
@@ -73,8 +74,8 @@ impl Drop for Stepped {
 }
 
 /// Creates the empty directory of a node. Its log is discarded.
-fn prepare(start: Start) -> Result<(Scratch, NodeStart), Stopped> {
-    let directory = Scratch::create().map_err(|error| {
+fn prepare(start: Start) -> Result<(TempDir, NodeStart), Stopped> {
+    let directory = scratch_directory(&std::env::temp_dir()).map_err(|error| {
         let parent = std::env::temp_dir();
         unusable(format!(
             "cannot write to {}: {error}; set TMPDIR",

@@ -11,8 +11,8 @@ use quipu_node::{Time, Value};
 use super::node::Node;
 use super::program::Program;
 use super::runtime::WrapperError;
-use crate::world::process::Scratch;
 use crate::world::process::children::ChildEventKind;
+use crate::world::process::directories::scratch_directory;
 use crate::world::process::scheduler::NodeStart;
 
 /// The message that a node gets in a trial, and when it is observed in real time.
@@ -43,7 +43,7 @@ pub(super) fn run(
     program: &Program,
     is_awaited: &dyn Fn(&str) -> bool,
 ) -> Result<Option<Conduct>, WrapperError> {
-    let directory = Scratch::create()?;
+    let directory = scratch_directory(&std::env::temp_dir())?;
     let start = NodeStart {
         node: 0,
         incarnation: 0,

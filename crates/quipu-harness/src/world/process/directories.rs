@@ -5,7 +5,10 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+
+use tempfile::TempDir;
 
 /// Creates the directory of a node, and removes what an earlier run left there.
 pub(crate) fn create(parent: &Path, node: &str) -> io::Result<PathBuf> {
@@ -35,4 +38,12 @@ pub(crate) fn remove_empty(parent: &Path, nodes: impl Iterator<Item = String>) {
         let _ = fs::remove_dir(parent.join(node));
     }
     let _ = fs::remove_dir(parent);
+}
+
+/// Creates a private directory in `parent`, for the logs and files of a run that is not saved.
+pub fn scratch_directory(parent: &Path) -> io::Result<TempDir> {
+    tempfile::Builder::new()
+        .prefix("quipu-run-")
+        .permissions(fs::Permissions::from_mode(0o700))
+        .tempdir_in(parent)
 }

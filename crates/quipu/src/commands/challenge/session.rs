@@ -9,7 +9,7 @@ use quipu_harness::check::Checked;
 use quipu_harness::history::{self, Challenge, ExtraRun, Options, RepeatedRun, Run};
 use quipu_harness::model_check::{Limits, Spec};
 use quipu_harness::report::store::RunDirectory;
-use quipu_harness::run::program::Scratch;
+use quipu_harness::run::program::TempDir;
 use quipu_harness::run::saved::SavedRun;
 use quipu_harness::run::world_seed;
 use quipu_lessons::grade::challenge::{
@@ -58,7 +58,7 @@ pub(super) struct Files {
     saved: Option<SavedRun>,
     pub dir: RunDirectory,
     /// The owner of `dir`, for a run that is not kept.
-    _scratch: Option<Scratch>,
+    _scratch: Option<TempDir>,
 }
 
 impl Runner for Session<'_> {

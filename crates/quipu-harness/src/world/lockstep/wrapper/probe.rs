@@ -17,11 +17,12 @@ use quipu_node::Time;
 use super::processes::Family;
 use crate::world::lockstep::runtime::{Invocation, WrapperError};
 use crate::world::lockstep::trial::{Conduct, INIT, INIT_TIMEOUT, files_in, message_type};
+use crate::world::process::Launch;
 use crate::world::process::clock::Clock;
+use crate::world::process::directories::scratch_directory;
 use crate::world::process::group::Group;
 use crate::world::process::mistakes::quoted;
 use crate::world::process::tail::Tail;
-use crate::world::process::{Launch, Scratch};
 
 /// The time that a wrapper gets to delete its temporary files, once its stdin has ended.
 const CLEANUP_TIMEOUT: Duration = Duration::from_millis(200);
@@ -78,7 +79,8 @@ pub(super) fn observe(
     read_timeout: Duration,
 ) -> Result<Observation, WrapperError> {
     // Nodes usually run below the current directory, and tools such as Cargo search upwards for their project.
-    let scratch = Scratch::create_in(Path::new(".")).or_else(|_| Scratch::create())?;
+    let scratch =
+        scratch_directory(Path::new(".")).or_else(|_| scratch_directory(&std::env::temp_dir()))?;
     let directory = fs::canonicalize(scratch.path())?.join("n0");
     fs::create_dir(&directory)?;
 
