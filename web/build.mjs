@@ -7,7 +7,7 @@
 import { createServer } from "node:http";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { gunzipSync, gzipSync } from "node:zlib";
+import { gunzipSync } from "node:zlib";
 
 import { build } from "esbuild";
 
@@ -15,7 +15,7 @@ import { inputsMark } from "./inputs.mjs";
 import { postersOf, simulatorOf } from "./posters.mjs";
 import { firstScene } from "./site/outline.mjs";
 import { readChallenges, readLessons, readTasks } from "./site/tasks.mjs";
-import { part, readStored, store } from "./stored.mjs";
+import { packed, part, readStored, store } from "./stored.mjs";
 
 const path = (name) => fileURLToPath(new URL(name, import.meta.url));
 
@@ -63,7 +63,7 @@ const element = (text, attributes = "") => `<script${attributes}>${text.replaceA
  */
 async function simulator(minify, isPreview) {
   if (existsSync(path("module"))) {
-    const module = gzipSync(readFileSync(path("module/quipu_web_bg.wasm")), { level: 9 }).toString("base64");
+    const module = packed(readFileSync(path("module/quipu_web_bg.wasm")));
     return { module, worker: (await bundle("engine/worker.js", minified(minify))).script };
   }
   if (!isPreview) throw new Error("The simulator is not built in web/module. Build it with: cargo xtask web");

@@ -2,14 +2,15 @@
 // The form in which the page is committed, and embedded in `quipu`. Needs no packages.
 //
 // Git stores the difference between two versions of a file, but a compressed file differs everywhere after any change. So the page
-// is plain text, and the simulator, which is most of its size, is a file of its own.
+// is plain text, and the simulator, which is most of its size, is an uncompressed file of its own. The build of `quipu` compresses it.
 
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { gunzipSync, gzipSync } from "node:zlib";
 
 import { simulatorDigest } from "./inputs.mjs";
 
 const DIRECTORY = new URL("../crates/quipu/src/commands/learn/page/", import.meta.url);
-const [PAGE, MODULE, DIGEST] = ["index.html.in", "simulator.wasm.gz", "simulator.sha256"];
+const [PAGE, MODULE, DIGEST] = ["index.html.in", "simulator.wasm", "simulator.sha256"];
 
 /**
  * Returns the content of a script element of a page.
@@ -18,12 +19,18 @@ const [PAGE, MODULE, DIGEST] = ["index.html.in", "simulator.wasm.gz", "simulator
  */
 export const part = (page, id) => page.match(new RegExp(`<script id="${id}"[^>]*>([^]*?)</script>`))?.[1] ?? "";
 
+/**
+ * Returns a WebAssembly module in the form that it has in a page: compressed, and in base64.
+ * @param {Uint8Array} module
+ */
+export const packed = (module) => gzipSync(module).toString("base64");
+
 /** @type {(page: string, module: string) => string} */
 const withModule = (page, module) => page.replace(/(<script id="module"[^>]*>)[^<]*/, (_, tag) => tag + module);
 
 /** Returns the whole page, as `quipu learn` writes it. */
 export function readStored(directory = DIRECTORY) {
-  return withModule(readFileSync(new URL(PAGE, directory), "utf8"), readFileSync(new URL(MODULE, directory), "base64"));
+  return withModule(readFileSync(new URL(PAGE, directory), "utf8"), packed(readFileSync(new URL(MODULE, directory))));
 }
 
 /**
@@ -35,6 +42,6 @@ export function store(page, directory = DIRECTORY, digest = simulatorDigest()) {
   writeFileSync(text, withModule(page, ""));
   if (existsSync(module) && existsSync(sources) && readFileSync(sources, "utf8").trim() === digest) return;
 
-  writeFileSync(module, part(page, "module"), "base64");
+  writeFileSync(module, gunzipSync(Buffer.from(part(page, "module"), "base64")));
   writeFileSync(sources, `${digest}\n`);
 }

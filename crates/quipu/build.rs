@@ -1,18 +1,35 @@
-//! Finds the commit for `quipu --version`: in the package's metadata, or in Quipu's Git repository.
+//! Compresses the course's simulator, and finds the commit for `quipu --version`: in the package's metadata, or in Quipu's
+//! Git repository.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io::{self, Write};
 use std::path::Path;
 use std::process::Command;
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+
+/// It is committed uncompressed, so that Git stores only the difference between two versions.
+const SIMULATOR: &str = "src/commands/learn/page/simulator.wasm";
 
 /// The number of digits of an abbreviated commit hash.
 const DIGITS: usize = 7;
 
-fn main() {
-    // Without any such line, Cargo runs this script after every change in the package.
-    rerun_if_changed(Path::new("build.rs"));
+fn main() -> io::Result<()> {
     if let Some(commit) = commit_from_package().or_else(commit_from_git) {
         println!("cargo::rustc-env=QUIPU_BUILD_COMMIT={commit}");
     }
+    compress_simulator()
+}
+
+fn compress_simulator() -> io::Result<()> {
+    rerun_if_changed(Path::new(SIMULATOR));
+    let directory = std::env::var("OUT_DIR").map_err(io::Error::other)?;
+    let file = File::create(Path::new(&directory).join("simulator.wasm.gz"))?;
+
+    let mut encoder = GzEncoder::new(file, Compression::default());
+    encoder.write_all(&fs::read(SIMULATOR)?)?;
+    encoder.finish().map(drop)
 }
 
 /// Returns the commit that `cargo package` recorded. A package has no date.

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 
-import { part, readStored, store } from "../stored.mjs";
+import { packed, part, readStored, store } from "../stored.mjs";
 
 test("a change of text adds kilobytes to a pack, whichever compiler has built the simulator", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "quipu-stored-"));
@@ -28,7 +28,7 @@ test("a change of text adds kilobytes to a pack, whichever compiler has built th
 
   const page = readStored();
   const edited = page.replace("Before you start", "Before you begin with this topic");
-  const rebuilt = edited.replace(part(page, "module"), btoa("other bytes"));
+  const rebuilt = edited.replace(part(page, "module"), packed(Buffer.from("other bytes")));
   const [before, after] = [packedWith(page), packedWith(rebuilt)];
   t.diagnostic(`${before} bytes, and ${after - before} more`);
   assert.ok(edited !== page && after - before < 10_000);

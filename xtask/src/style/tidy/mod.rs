@@ -8,7 +8,7 @@ mod replica_ids;
 mod rules;
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow};
 
@@ -20,14 +20,14 @@ const TEXT: [&str; 13] = [
 ];
 
 /// The size limits of the pages that people read first.
-const MAX_PAGE_BYTES: [(&str, usize); 2] = [("README.md", 10_000), ("ARCHITECTURE.md", 12_000)];
+const MAX_PAGE_BYTES: [(&str, usize); 2] = [("README.md", 8_000), ("ARCHITECTURE.md", 12_000)];
 
 /// Checks the whole tree under `root`. The error lists every violation.
 pub(crate) fn check(root: &Path) -> Result<String> {
     let mut files = tree::files(root, "")?;
-    files.retain(|path| is_text(path));
+    let mut violations = check_sizes(root, &files)?;
 
-    let mut violations = Vec::new();
+    files.retain(|path| is_text(path));
     for path in &files {
         violations.extend(check_file(root, path)?);
     }
@@ -40,6 +40,20 @@ pub(crate) fn check(root: &Path) -> Result<String> {
         violations.push(format!("violations: {}", violations.len()));
         Err(anyhow!(violations.join("\n")))
     }
+}
+
+/// Returns a violation for each file that would make the history large.
+fn check_sizes(root: &Path, files: &[PathBuf]) -> Result<Vec<String>> {
+    let mut violations = Vec::new();
+    for path in files {
+        let metadata =
+            fs::metadata(path).with_context(|| format!("cannot read {}", path.display()))?;
+        violations.extend(rules::check_size(
+            path.strip_prefix(root).unwrap_or(path),
+            metadata.len(),
+        ));
+    }
+    Ok(violations)
 }
 
 /// Returns the violations in one text file.

@@ -1,6 +1,21 @@
 //! The rules, as functions from a text to its violations.
 
+use std::path::Path;
+
 const MAX_FILE_LINES: usize = 1500;
+
+/// Every clone downloads every version of a file.
+const MAX_FILE_BYTES: u64 = 256 << 10;
+
+/// The files and directories that may be larger: recorded data that never changes, and generated files that are uncompressed.
+const LARGE_FILES: [&str; 6] = [
+    "crates/quipu-crdt/tests/traces/sequential",
+    "crates/quipu/src/commands/learn/page/index.html.in",
+    "crates/quipu/src/commands/learn/page/simulator.wasm",
+    "docs/images/run.png",
+    "proofs/specification.json",
+    "tests/server/recorded/stopped/unlinked",
+];
 
 /// Words that mark unfinished work. They are written in two halves, so that this file does not violate its own rule.
 const UNFINISHED: [&str; 3] = [
@@ -96,6 +111,17 @@ pub(crate) fn check_length(text: &str) -> Option<Violation> {
     ))
 }
 
+/// Returns a violation if a file has more than [`MAX_FILE_BYTES`], unless it is among the [`LARGE_FILES`].
+pub(crate) fn check_size(file: &Path, bytes: u64) -> Option<String> {
+    let is_allowed = bytes <= MAX_FILE_BYTES || LARGE_FILES.iter().any(|it| file.starts_with(it));
+    (!is_allowed).then(|| {
+        format!(
+            "{}: {bytes} bytes, at most {MAX_FILE_BYTES}: generate it during the build, or make it smaller",
+            file.display()
+        )
+    })
+}
+
 /// True if a file begins with module documentation that contains an example.
 pub(crate) fn has_module_doc_example(text: &str) -> bool {
     let mut page = text.lines().take_while(|line| line.starts_with("//!"));
@@ -137,6 +163,16 @@ fn has_path(line: &str, path: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_listed_files_may_be_large() {
+        let page = Path::new("crates/quipu/src/commands/learn/page");
+        assert_eq!(check_size(&page.join("simulator.wasm"), 6 << 20), None);
+
+        let compressed = page.join("simulator.wasm.gz");
+        assert_eq!(check_size(&compressed, MAX_FILE_BYTES), None);
+        assert!(check_size(&compressed, MAX_FILE_BYTES + 1).is_some());
+    }
 
     #[test]
     fn a_file_of_1501_lines_is_too_long_and_one_of_1500_is_not() {

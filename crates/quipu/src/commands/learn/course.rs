@@ -12,8 +12,8 @@ use crate::exit::Exit;
 /// The page without its simulator. It is not compressed, so that Git stores only the changed part of each version.
 const PAGE: &str = include_str!("page/index.html.in");
 
-/// The simulator, compressed with gzip.
-const SIMULATOR: &[u8] = include_bytes!("page/simulator.wasm.gz");
+/// The simulator, which `build.rs` has compressed with gzip.
+const SIMULATOR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/simulator.wasm.gz"));
 
 /// The element of the page that holds the simulator in base64.
 const MODULE: &str = "<script id=\"module\" type=\"text/plain\">";
