@@ -15,6 +15,7 @@ mod deployment;
 mod determinism;
 mod end_to_end;
 mod failures;
+mod go_examples;
 mod inputs;
 mod macos;
 mod passed;

@@ -8,7 +8,7 @@ use anyhow::Result;
 use super::inputs::Inputs;
 use super::rust_tests::groups::{self, Group};
 use super::{
-    Action, QUIPU, Step, counting, deployment, determinism, end_to_end, macos, readme,
+    Action, QUIPU, Step, counting, deployment, determinism, end_to_end, go_examples, macos, readme,
     released_examples, runtimes, rust_tests, study, views,
 };
 use crate::command::{cargo, run};
@@ -153,7 +153,7 @@ pub(super) const BUILD: Step = step(
 
 #[rustfmt::skip]
 pub(super) const STYLE: &[Step] = &[
-    step("format", "rustfmt, and gofmt on the course", &[GO], format::check).reading(CODE),
+    step("format", "rustfmt and gofmt", &[GO], format::check).reading(CODE),
     step("tidy", "Check file sizes, links between pages, and forbidden words", &[], |root| print(tidy::check(root))),
     step("clippy", "Clippy on all targets, with all features", &[], clippy).reading(RUST),
     step("lint", "ESLint, tsc, ruff and mypy", lint::TOOLS, lint::check).reading(CODE),
@@ -200,6 +200,8 @@ pub(super) const CHECK: &[Step] = &[
     step("course", "Build the course, and test it in Node and Chromium", COURSE_TOOLS, web::check).reading(COURSE),
     step("runtimes", "Run Go, Rust, Ruby and Java in virtual time, and a task of the course in four languages",
         &[CC, GO, JDK, NODE, PYTHON, RUBY], runtimes::check).reading(HARNESS),
+    step("go-examples", "Build the counters in examples/go, and check their verdicts", &[GO, NODE], go_examples::check)
+        .reading(HARNESS).computing(),
     step("upgrade", "Upgrade clusters of the latest release, one site at a time and under load",
         &[GIT, NATS], previous::check_upgrades).reading(SERVER),
     step("deployment", "Follow deploy.md with the Debian package, the templates, Prometheus and a strict client",

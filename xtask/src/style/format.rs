@@ -1,4 +1,4 @@
-//! Step `format`: checks the formatting of all Cargo workspaces, and of the course's Rust and Go programs.
+//! Step `format`: checks the formatting of all Cargo workspaces, of the course's programs, and of the examples in Go.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,7 +24,9 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     // Not every installation of Go puts gofmt on the path.
     let goroot = run_quietly(tools::command(root, "go")?.args(["env", "GOROOT"]), &[0])?.printed;
     let mut gofmt = Command::new(Path::new(goroot.trim()).join("bin/gofmt"));
-    let unformatted = run_quietly(gofmt.arg("-l").args(course_files(root, "go")?), &[0])?.printed;
+    gofmt.arg("-l").args(course_files(root, "go")?);
+    gofmt.args(["examples/go", "tests/go-library"].map(|it| root.join(it)));
+    let unformatted = run_quietly(&mut gofmt, &[0])?.printed;
     if unformatted.trim().is_empty() {
         Ok(())
     } else {
