@@ -133,6 +133,7 @@ const HARNESS: Inputs = Inputs::of(&["quipu", "quipu-web"]).without(&[
 /// The tests in `web` also cover the dashboard.
 const COURSE: Inputs = HARNESS.with(&[
     "web",
+    "docs/harness/course.md",
     "npm/tests/watchdog.js",
     "server/quipu-admin/src/dashboard",
 ]);
