@@ -22,6 +22,9 @@ const PAGE: &str = "bench/README.md";
 const START: &str = "<!-- result of: ";
 const END: &str = "<!-- end of result -->";
 
+/// The columns about our own targets. They belong to a benchmark's output, and are not published.
+const PRIVATE_COLUMNS: [&str; 2] = ["target", "met"];
+
 /// A published result.
 struct Block<'a> {
     command: &'a str,
@@ -91,7 +94,7 @@ fn commit(root: &Path) -> Result<String> {
     Ok(run(root, "git rev-parse --short=9 HEAD")?.trim().to_owned())
 }
 
-/// Runs a shell command, and returns its output. A missed target is no failure, because it is published too.
+/// Runs a shell command, and returns its output. A missed target is no failure, because its result is published too.
 fn run(root: &Path, command: &str) -> Result<String> {
     let output = Command::new("sh")
         .args(["-c", command])
@@ -135,9 +138,22 @@ fn tables_in(output: &str) -> String {
     let paragraphs = lines.chunk_by(|one, next| is_row(one) == is_row(next));
     let tables: Vec<String> = paragraphs
         .filter(|lines| is_row(lines[0]))
-        .map(|rows| rows.join("\n") + "\n")
+        .map(without_private_columns)
         .collect();
     tables.join("\n")
+}
+
+/// Joins the rows of a table, without its [`PRIVATE_COLUMNS`].
+fn without_private_columns(rows: &[&str]) -> String {
+    let headings = rows[0].split('|').map(str::trim);
+    let is_private: Vec<bool> = headings.map(|it| PRIVATE_COLUMNS.contains(&it)).collect();
+
+    let published = |row: &&str| {
+        let cells = row.split('|').enumerate();
+        let cells = cells.filter(|(column, _)| is_private.get(*column) != Some(&true));
+        Vec::from_iter(cells.map(|(_, cell)| cell)).join("|") + "\n"
+    };
+    rows.iter().map(published).collect()
 }
 
 #[cfg(test)]
@@ -164,5 +180,14 @@ mod tests {
     fn only_the_tables_of_an_output_are_published() {
         let output = "a machine\n\n| a |\n| 1 |\nA title\n| b |\n\nall targets met\n";
         assert_eq!(tables_in(output), "| a |\n| 1 |\n\n| b |\n");
+    }
+
+    #[test]
+    fn our_own_targets_are_not_published() {
+        let output = "| what | target | time | met |\n|---|---|---|---|\n| a | 3 | 4 s | NO |\n";
+        assert_eq!(
+            tables_in(output),
+            "| what | time |\n|---|---|\n| a | 4 s |\n"
+        );
     }
 }

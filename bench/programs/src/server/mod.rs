@@ -259,13 +259,12 @@ impl Table {
         self.text.push_str(&row);
     }
 
-    /// Formats a number that has a target. A number that misses it is bold, and is recorded as missed.
+    /// Formats a number that has a target, and records it if it misses that.
     fn checked_cell(&mut self, name: &str, number: f64, is_met: bool) -> String {
-        if is_met {
-            return format!("{number:.2}");
+        if !is_met {
+            self.missed.push(format!("{name} ({number:.2})"));
         }
-        self.missed.push(format!("{name} ({number:.2})"));
-        format!("**{number:.2}**")
+        format!("{number:.2}")
     }
 
     /// Prints the table, and returns the missed targets.
