@@ -17,11 +17,14 @@ const PROGRAM_START: &str = "```rust\nuse quipu_crdt::";
 
 /// The programs: the page, the position among its programs, and a text that the output must contain.
 const PROGRAMS: [(&str, usize, &str); 4] = [
-    ("README.md", 0, "3 likes"),
+    ("README.md", 0, "5 likes"),
     ("docs/library/rust.md", 0, "1 milk"),
     ("docs/library/rust.md", 1, "2 tea, 5 views"),
     ("docs/library/rust.md", 2, "4 votes for tea"),
 ];
+
+/// The exit codes of the README's examples: the counter that passes, and the flaky one.
+const EXIT_CODES: [i32; 2] = [0, 1];
 
 /// Arguments of `quipu` that a build without the server must refuse.
 const USES_OF_THE_SERVER: [&str; 5] = [
@@ -68,7 +71,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
         Ok(Command::new(directory.join("shop")))
     })?;
 
-    check_first_command(root, &root.join(QUIPU), &root.join("target/readme"))
+    check_examples(root, &root.join(QUIPU), &root.join("target/readme"))
 }
 
 /// Runs the programs in a fresh crate, as a new user would.
@@ -107,9 +110,13 @@ fn check_programs(root: &Path, prepare: impl Fn(&Path) -> Result<Command>) -> Re
     Ok(())
 }
 
-/// Runs the README's first command as written and `cargo build-counter`. Then tests that build, which lacks the server.
+/// Runs the README's examples as written, and `cargo build-counter`. Then tests that build, which lacks the server.
 pub(crate) fn check_first_run(root: &Path) -> Result<()> {
-    check_output(root, cargo(root).arg("quipu"))?;
+    check_output(root, || {
+        let mut alias = cargo(root);
+        alias.arg("quipu");
+        alias
+    })?;
     run(cargo(root).args(["build-counter", "--quiet"]))?;
 
     // A test of the package would compile everything again, because its dependencies enable more features.
@@ -133,23 +140,34 @@ pub(crate) fn check_first_run(root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Runs the README's first command in `directory`, with the program `quipu` in place of the alias.
-pub(crate) fn check_first_command(root: &Path, quipu: &Path, directory: &Path) -> Result<()> {
-    check_output(root, Command::new(quipu).current_dir(directory))
+/// Runs the README's examples in `directory`, with the program `quipu` in place of the alias.
+pub(crate) fn check_examples(root: &Path, quipu: &Path, directory: &Path) -> Result<()> {
+    check_output(root, || {
+        let mut command = Command::new(quipu);
+        command.current_dir(directory);
+        command
+    })
 }
 
-/// Runs `quipu` with the arguments of the README's first command. Fails unless it prints every line that the README
+/// Runs each of the README's examples with a command that `quipu` returns. Fails unless it prints every line that the README
 /// shows.
-fn check_output(root: &Path, quipu: &mut Command) -> Result<()> {
+fn check_output(root: &Path, quipu: impl Fn() -> Command) -> Result<()> {
     let readme = read(root, "README.md")?;
-    let (arguments, expected) =
-        first_command(&readme).context("README.md shows no `cargo quipu` with its output")?;
-
-    let printed = run_quietly(quipu.args(arguments.split(' ')), &[0])?.printed;
-    match expected.lines().find(|line| !printed.contains(line)) {
-        Some(line) => Err(anyhow!("{printed}README.md shows another line: {line}")),
-        None => Ok(()),
+    let examples = examples_in(&readme);
+    if examples.len() != EXIT_CODES.len() {
+        bail!(
+            "README.md must show {} commands with their output",
+            EXIT_CODES.len()
+        );
     }
+
+    for ((arguments, expected), code) in examples.into_iter().zip(EXIT_CODES) {
+        let printed = run_quietly(quipu().args(arguments.split(' ')), &[code])?.printed;
+        if let Some(line) = expected.lines().find(|line| !printed.contains(line)) {
+            bail!("{printed}README.md shows another line: {line}");
+        }
+    }
+    Ok(())
 }
 
 fn read(root: &Path, page: &str) -> Result<String> {
@@ -164,12 +182,16 @@ fn program_in(page: &str, position: usize) -> Option<&str> {
     Some(&page[from..from + length])
 }
 
-/// The arguments of the README's first command, and the output that follows.
-fn first_command(readme: &str) -> Option<(&str, &str)> {
-    let (_, rest) = readme.split_once("\ncargo quipu ")?;
-    let (command, rest) = rest.split_once('\n')?;
-    let (_, output) = rest.split_once("```text\n")?;
-    Some((command, output.split_once("```")?.0))
+/// Returns the arguments of each `cargo quipu` in a code block, and the output that follows.
+fn examples_in(readme: &str) -> Vec<(&str, &str)> {
+    let commands = readme.split("```sh\ncargo quipu ").skip(1);
+    commands
+        .filter_map(|rest| {
+            let arguments = rest.split(['#', '\n']).next()?.trim_end();
+            let (_, output) = rest.split_once("```text\n")?;
+            Some((arguments, output.split_once("```")?.0))
+        })
+        .collect()
 }
 
 #[cfg(test)]
@@ -187,9 +209,9 @@ mod tests {
     }
 
     #[test]
-    fn the_first_command_is_found_with_its_output() {
-        let readme = "```sh\ncargo quipu test -w x\n```\n\n```text\nfine\nagain\n```\nmore";
-        assert_eq!(first_command(readme), Some(("test -w x", "fine\nagain\n")));
-        assert_eq!(first_command("quipu serve"), None);
+    fn a_command_is_found_with_its_output() {
+        let readme = "```sh\ncargo quipu test -w x  # why\n```\n\n```text\nfine\nagain\n```\nmore";
+        assert_eq!(examples_in(readme), [("test -w x", "fine\nagain\n")]);
+        assert_eq!(examples_in("quipu serve"), []);
     }
 }

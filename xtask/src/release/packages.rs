@@ -187,7 +187,7 @@ fn cargo_install(directory: &Path) -> Command {
 
 /// Runs the README's first command, a lesson, the export of the course, and a server with the installed program.
 fn smoke_test(root: &Path, directory: &Path) -> Result<()> {
-    readme::check_first_command(root, &directory.join("bin/quipu"), directory)?;
+    readme::check_examples(root, &directory.join("bin/quipu"), directory)?;
 
     let quipu = || {
         let mut quipu = Command::new(directory.join("bin/quipu"));
