@@ -37,6 +37,7 @@ pub(crate) fn expire(
     }
 
     let mut others = members::others(store);
+    store.set_confirmed_by_all(&peers.confirmed_by_all(&others, store));
     let earliest_peer_time = others
         .iter()
         .map(|name| peers.get(*name).map_or(0, Peer::time))

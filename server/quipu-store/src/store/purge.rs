@@ -2,6 +2,10 @@
 //!
 //! A purge lists the sums that it removes, like any removal. A large hash or sorted set is therefore purged in *steps*,
 //! between which clients are served. They cannot tell, because its values are hidden already.
+//!
+//! A purge waits until all members have the expiry on disk. Otherwise one could lose the expiry in a power cut, keep the
+//! value, and extend its TTL. That cannot happen if both are in one frame, as after `SET` with `PX`, so a confirmation is then
+//! enough. A lock with a short TTL would otherwise be taken again before its purge, which is slower.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -11,7 +15,7 @@ use serde_bytes::Bytes;
 use super::expiry::kept_expiries;
 use super::sums::{OwnedIncrements, cells_with_sums, freed, hashes, visit_sums_in_maps};
 use super::{Store, fields};
-use crate::causal::{Dot, Version};
+use crate::causal::Version;
 use crate::collections::LARGE;
 use crate::keyspace::{Content, Expiry, NEVER, PREFETCHED, View};
 use crate::types::removed_sum::Place;
@@ -33,9 +37,31 @@ const STEP: u32 = 256;
 /// fewer bytes than steps do, but removes the whole map.
 const MAX_CLEARED: usize = 20_000;
 
-/// The keys that are being purged in steps.
+/// The state of this site's purges.
 #[derive(Default)]
-pub(super) struct Purges(BTreeMap<Vec<u8>, Purge>);
+pub(super) struct Purges {
+    /// The keys that are being purged in steps.
+    running: BTreeMap<Vec<u8>, Purge>,
+    /// The number of the latest own change that all members have confirmed.
+    confirmed: u64,
+    /// The number of the latest own ranked expiry that may be in another frame than its write.
+    last_detached: u64,
+}
+
+impl Purges {
+    /// Records that the own change with this number is a ranked expiry, whose write may be in an earlier frame.
+    pub(super) const fn record_detached(&mut self, number: u64) {
+        self.last_detached = number;
+    }
+
+    /// Returns true if all members have confirmed an own expiry, and none can keep a value that it hides while losing it.
+    fn is_confirmed_with_its_write(&self, expiry: &Expiry) -> bool {
+        let number = expiry.dot.number();
+        let is_attached = expiry.is_ranked() && number > self.last_detached;
+        // A mark hides nothing.
+        number <= self.confirmed && (is_attached || expiry.is_mark())
+    }
+}
 
 /// The purge of the values of one key that were written from `since` on and have expired by `until`.
 struct Purge {
@@ -48,6 +74,11 @@ struct Purge {
 }
 
 impl Store {
+    /// Sets the changes that all members have confirmed, if not yet on disk, for the next [`Self::remove_expired`].
+    pub fn set_confirmed_by_all(&mut self, version: &Version) {
+        self.purges.confirmed = version.of(self.id());
+    }
+
     /// Removes the expired values of at most `max` keys and `max` fields, and returns the larger of the two counts.
     /// Returns `max` while a large key needs further calls.
     ///
@@ -68,8 +99,11 @@ impl Store {
         max: usize,
     ) -> usize {
         let until = until.min(self.now);
-        let is_known =
-            |dot: Dot| dot.number() <= known_by_all.of(self.history.id(dot.incarnation()));
+        let is_final = |expiry: &Expiry| {
+            let author = expiry.dot.incarnation();
+            expiry.dot.number() <= known_by_all.of(self.history.id(author))
+                || author == self.me && self.purges.is_confirmed_with_its_write(expiry)
+        };
         let due = self
             .sweep
             .find(&self.keys, since, until, max, |time, content| {
@@ -79,7 +113,7 @@ impl Store {
                 // Only one site needs to remove the key. The other sites take over after a delay.
                 let is_due = time + TAKEOVER_DELAY <= until || expiries.iter().any(is_own);
                 let mut passed = expiries.iter().filter(|expiry| expiry.until <= until);
-                is_due && passed.all(|expiry| is_known(expiry.dot))
+                is_due && passed.all(is_final)
             });
 
         for keys in due.chunks(PREFETCHED) {
@@ -87,7 +121,7 @@ impl Store {
             self.keys.prefetch_keys(&names);
             for (index, key) in keys.iter().enumerate() {
                 self.keys.expect_cell(index);
-                if !self.purges.0.contains_key(&key[..]) {
+                if !self.purges.running.contains_key(&key[..]) {
                     self.free_expired(key, since, until, true);
                 }
             }
@@ -106,7 +140,7 @@ impl Store {
             .times
             .forget(needed.saturating_sub(TIME_RETENTION));
 
-        if self.purges.0.is_empty() {
+        if self.purges.running.is_empty() {
             due.len().max(fields)
         } else {
             max
@@ -163,7 +197,7 @@ impl Store {
                 passed,
                 cells: 0..u32::try_from(cells).unwrap_or(u32::MAX),
             };
-            self.purges.0.insert(key.to_vec(), purge);
+            self.purges.running.insert(key.to_vec(), purge);
             return;
         }
 
@@ -201,7 +235,7 @@ impl Store {
 
     /// Takes the next step of one key's purge. After the last step, it removes the rest of that key at once.
     fn continue_purge(&mut self) {
-        let Some((key, mut purge)) = self.purges.0.pop_first() else {
+        let Some((key, mut purge)) = self.purges.running.pop_first() else {
             return;
         };
         // A site that is no member can still change the expiries.
@@ -230,7 +264,7 @@ impl Store {
         }
 
         purge.cells.start = end;
-        self.purges.0.insert(key, purge);
+        self.purges.running.insert(key, purge);
     }
 
     /// Returns the sums in the fields and in the scores that a step removes. Those of this incarnation are among them,
@@ -327,6 +361,29 @@ mod tests {
                     );
                 }
             }
+        }
+    }
+
+    #[test]
+    fn only_an_expiry_in_the_frame_of_its_write_is_purged_before_it_is_on_all_disks() {
+        for (frames, is_purged) in [
+            (&["SET k v PX 100"][..], true),
+            (&["SET k v", "PEXPIRE k 100"], false),
+            (&["SET k v PX 9000", "PEXPIRE k 100"], false),
+            (&["INCR k", "PEXPIRE k 100"], false),
+        ] {
+            let mut paris = store_at("paris", 1, START);
+            for command in frames {
+                say(&mut paris, command);
+                frames_of(&mut paris);
+            }
+            paris.set_time(EXPIRED);
+
+            let on_disk = Version::default();
+            assert_eq!(paris.remove_expired(0, EXPIRED, &on_disk, 10), 0);
+            paris.set_confirmed_by_all(&paris.version());
+            let count = paris.remove_expired(0, EXPIRED, &on_disk, 10);
+            assert_eq!(count == 1, is_purged, "{frames:?}");
         }
     }
 

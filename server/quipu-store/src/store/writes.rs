@@ -18,7 +18,7 @@ use crate::database::{Databases, RESERVED};
 use crate::keyspace::{Content, NEVER, View};
 use crate::number::Number;
 use crate::protocol::Result;
-use crate::types::expiries::NewExpiry;
+use crate::types::expiries::{NewExpiry, RANKED};
 use crate::types::packed_sums::pieces;
 use crate::types::string::expiry::{expiry_dots, timing};
 use crate::types::zset::ScoreChange;
@@ -226,12 +226,17 @@ impl Store {
                 keeps: Vec::new(),
             },
         };
+        // A write can have filled its frame.
+        let is_detached = !is_of_write || self.pending_frames.count() == 0;
         self.change(&Change::Expiry {
             key: Bytes::new(key),
             since: self.flag_if_plain(since, until),
             until,
             keeps,
         });
+        if is_detached && since & RANKED != 0 {
+            self.purges.record_detached(self.last_number());
+        }
     }
 
     /// Returns the *rank* of a new expiry: the time of the write to which it belongs, so that both win or lose together

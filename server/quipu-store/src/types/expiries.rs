@@ -148,7 +148,7 @@ impl Expiry {
         }
     }
 
-    const fn is_ranked(&self) -> bool {
+    pub(crate) const fn is_ranked(&self) -> bool {
         self.since & RANKED != 0
     }
 
