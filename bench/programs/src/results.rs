@@ -151,7 +151,7 @@ fn without_private_columns(rows: &[&str]) -> String {
     let published = |row: &&str| {
         let cells = row.split('|').enumerate();
         let cells = cells.filter(|(column, _)| is_private.get(*column) != Some(&true));
-        Vec::from_iter(cells.map(|(_, cell)| cell)).join("|") + "\n"
+        cells.map(|(_, cell)| cell).collect::<Vec<_>>().join("|") + "\n"
     };
     rows.iter().map(published).collect()
 }

@@ -91,13 +91,14 @@ mod tests {
 
         let mut untested: Vec<_> = COMMANDS.iter().filter(|it| it.has(PLAIN_READ)).collect();
         for line in calls() {
-            let command = CommandSpec::find(&Vec::from_iter(line.split(' ')));
+            let command = CommandSpec::find(&line.split(' ').collect::<Vec<_>>());
             if let Some(command) = command.filter(|it| it.has(PLAIN_READ)) {
                 assert_eq!(say(&mut paris, &line), say(&mut tokyo, &line), "{line}");
                 untested.retain(|other| other.id != command.id);
             }
         }
-        assert_eq!(Vec::from_iter(untested.iter().map(|it| it.name)), [""; 0]);
+        let names: Vec<_> = untested.iter().map(|it| it.name).collect();
+        assert!(names.is_empty(), "no template calls {names:?}");
     }
 
     #[test]

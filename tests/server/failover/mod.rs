@@ -65,7 +65,7 @@ impl Voters {
     /// Waits until every site reaches all voters, and names the same leader. Returns the leader's index.
     fn until_healthy(&self) -> usize {
         wait_for("a leader and all voters", || {
-            let leaders = self.sites.each_ref().map(|site| leader_at(site));
+            let leaders = self.sites.each_ref().map(leader_at);
             let is_healthy = self.sites.iter().all(|site| {
                 // `home_problem` is only updated by the next tick.
                 status(site).home_spare_voters == Some(1) && problems_at(site).is_empty()
