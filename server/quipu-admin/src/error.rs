@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use quipu_server::info::StatusError;
 use quipu_server::migration::ImportError;
 use quipu_server::{RemoteErrorKind, explain_certificate_error};
 
@@ -171,6 +172,11 @@ fn describe_refusal(shortfalls: &[Shortfall]) -> String {
 fn describe_call(server: &str, error: &io::Error) -> String {
     if let Some(hint) = hint(RemoteErrorKind::of(error)) {
         return format!("{server} {hint}");
+    }
+
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+    if cause == Some(&StatusError::NotQuipu) {
+        return format!("{server} is not a Quipu server: check --server");
     }
 
     match (error.kind(), explain_certificate_error(error)) {

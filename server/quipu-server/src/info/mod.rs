@@ -334,6 +334,14 @@ impl FromStr for ServerStatus {
     }
 }
 
+impl ServerStatus {
+    /// Parses the reply of a Redis, which has Quipu's required fields except for the release and the site.
+    pub(crate) fn of_redis(text: &str) -> Result<Self, StatusError> {
+        let lines = ["quipu_version:", "site:"].into_iter().chain(text.lines());
+        Self::from_fields(&NamedTexts::new(lines, ':'))
+    }
+}
+
 fn read_drifts(fields: &NamedTexts<'_>) -> Result<Vec<DriftInfo>, StatusError> {
     let read = |(index, check): (usize, String)| {
         Ok(DriftInfo {

@@ -97,3 +97,10 @@ fn a_starting_server_and_redis_have_errors_of_their_own() {
         Err(StatusError::NotQuipu)
     );
 }
+
+#[test]
+fn the_evictions_of_a_redis_can_be_read() {
+    let (_, common) = REQUIRED.split_once("site:paris").unwrap();
+    let status = ServerStatus::of_redis(&format!("{common}evicted_keys:3"));
+    assert_eq!(status.unwrap().evicted_keys, Some(3));
+}

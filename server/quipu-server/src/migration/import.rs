@@ -20,7 +20,7 @@ use super::error::ImportError;
 use super::scratch::Scratch;
 use super::summary::{MAX_NAME, Summary};
 use crate::clock;
-use crate::info::{Connectivity, ServerStatus};
+use crate::info::{Connectivity, ServerStatus, StatusError};
 use crate::net::remote::RemoteConnection;
 use crate::net::resp::error_code;
 use crate::slots::slot;
@@ -306,13 +306,17 @@ impl Import {
         Ok(())
     }
 
-    /// Asks the server for its status.
+    /// Asks the server for its status. It may also be a Redis.
     pub(super) fn fetch_status(&mut self) -> Result<ServerStatus, ImportError> {
-        let status = self.call_for_text(&[b"INFO"])?.parse::<ServerStatus>();
+        let text = self.call_for_text(&[b"INFO"])?;
+        let status = match text.parse() {
+            Err(StatusError::NotQuipu) => ServerStatus::of_redis(&text),
+            status => status,
+        };
         status.map_err(|error| ImportError::Refused(error.to_string()))
     }
 
-    /// Reads the server's counts of evicted keys. Releases up to 0.1.1 lack them.
+    /// Reads the server's counts of evicted keys. A Redis and releases up to 0.1.1 lack some.
     fn fetch_evictions(&mut self) -> Result<Evicted, ImportError> {
         let status = self.fetch_status()?;
         Ok(Evicted {
