@@ -200,8 +200,8 @@ fn missing_links(survey: &Survey) -> Vec<Finding> {
             String::new()
         };
         let detail = format!(
-            "It misses their writes{so_far} until the link is back. Their logs have the reason, and the remedy if it \
-             refuses them. If it is lost for good, remove it with `quipu forget`."
+            "It misses the writes of these sites{so_far} until the link is back. Their logs say why the link \
+             is down. If {member} is lost for good, remove it with `quipu forget`."
         );
         Finding::new(Warning, "link", summary, &detail)
     };

@@ -123,7 +123,9 @@ pub(super) fn drift(survey: &Survey) -> Vec<Finding> {
         // The server cannot know the address and the login with which it is reached.
         let arguments = cure
             .split('`')
-            .find_map(|it| it.strip_prefix("quipu home "));
+            .find_map(|it| it.strip_prefix("quipu home "))
+            // Scripts run these commands, so none may undo an operator's choice of a stronger mode.
+            .filter(|it| !it.contains("--mode ") || it.ends_with("--mode strong"));
         finding.command = (arguments.zip(survey.sites.first()))
             .map(|(arguments, site)| survey.command(&format!("home {arguments}"), &site.address));
         finding

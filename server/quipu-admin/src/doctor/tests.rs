@@ -207,6 +207,15 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
 }
 
 #[test]
+fn no_suggested_command_weakens_a_mode() {
+    for (mode, has_command) in [("strong", true), ("decisions", false), ("local", false)] {
+        let mut survey = survey("drift0:modes drift0_problem:differ drift0_cure:", "");
+        survey.sites[0].info.drifts[0].cure = format!("Run `quipu home --mode {mode}`.");
+        assert_eq!(findings(&survey)[0]["command"].is_string(), has_command);
+    }
+}
+
+#[test]
 fn a_queue_at_an_elected_home_has_a_note_until_its_mode_is_chosen() {
     let queue = "queue0:home=x,db=0,key=jobs,length=0,waiting_clients=0";
     assert_eq!(checks(&survey(queue, "")), "");
