@@ -115,7 +115,7 @@
 //!
 //! # Code map
 //! Begin with `lattice.rs`, the trait that all types share, and `counters/g_counter.rs`, the simplest type. The `mod.rs` of
-//! each directory lists its files.
+//! a family says which of its files to read first.
 //!
 //! - `counters/`, `sets/`, `registers/`, `maps/`, `cart/`, `document/`, `text/`: the data types, by family.
 //! - `causality/`: replica ids, dots, causal contexts, versions and clocks, on which the types are built.
