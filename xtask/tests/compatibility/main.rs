@@ -11,7 +11,7 @@
 //!
 //! # Code map
 //!
-//! - `compare.rs`: the rules. `aliases.rs`: renamed types.
+//! - `compare.rs`: the rules. `aliases.rs`: renamed types. `foreign.rs`: moved types of another crate.
 //! - `releases.rs`: the files in `released`, which hold the differences between releases.
 //! - `rust.rs`, `bounds.rs`: the public items of the crates.
 //! - `npm/`: the entry points and classes of the npm package.
@@ -22,6 +22,7 @@
 mod aliases;
 mod bounds;
 mod compare;
+mod foreign;
 mod npm;
 mod releases;
 mod rust;
@@ -139,8 +140,10 @@ fn check_or_record(current: &BTreeMap<String, Api>) {
         let is_new = FIRST_RELEASES.contains(&(name, env!("CARGO_PKG_VERSION")));
         assert!(is_new || !releases.is_empty(), "{RELEASED} lacks {name}");
 
+        let api = foreign::shorten_paths(name, api);
         for (release, released) in releases {
-            let broken = breaking_changes(&released, api)
+            let released = foreign::shorten_paths(name, &released);
+            let broken = breaking_changes(&released, &api)
                 .into_iter()
                 .filter(|broken| !accepted.contains(broken));
             let broken: String = broken.map(|broken| broken.to_string() + "\n").collect();

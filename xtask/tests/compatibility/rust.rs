@@ -21,7 +21,7 @@ use crate::compare::{Api, requirement};
 const UNSTABLE: [&str; 3] = ["Freeze", "StructuralPartialEq", "UnsafeUnpin"];
 
 /// The crates with a public API.
-const CRATES: [&str; 6] = [
+pub(crate) const CRATES: [&str; 6] = [
     "quipu-crdt",
     "quipu-histories",
     "quipu-laws",
