@@ -138,7 +138,7 @@ impl RestoreCommand {
                 "It is the only member of a new cluster. Other sites join it with empty directories."
             }
             (false, _) => {
-                "It stays in its cluster, and gets all newer writes from the other sites."
+                "If its cluster has other sites, it gets all newer writes from them. A single server has lost those writes."
             }
         });
 

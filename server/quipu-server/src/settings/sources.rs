@@ -13,7 +13,7 @@ use super::file::{self, Line, ReadText};
 use super::layers::{Directives, Layer, last_value};
 use super::setting::{Arity, Privacy, Setting};
 use super::table::{all, find};
-use super::values::{disk_size_warning, memory_warning, peer};
+use super::values::{disk_size_warning, memory_warning, missing_comma_warning, peer};
 use crate::config::network::{SharedLog, TlsRule};
 use crate::config::{Config, FileValues, SettingsFile};
 use crate::storage::files::create_private_dir;
@@ -116,8 +116,10 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
                 .and_then(|text| disk_size_warning(name, text)),
         );
     }
-    let prefixes = config.modes.iter().map(|(prefix, _)| prefix);
-    warnings.extend(prefixes.filter_map(|prefix| prefix_warning(prefix)));
+    for (prefix, _) in &config.modes {
+        warnings.extend(prefix_warning(prefix));
+        warnings.extend(missing_comma_warning(prefix));
+    }
     if config.secret.is_some() && config.secret_file.is_some() {
         warnings.push("`secret` stays in use, whatever `secret-file` has: remove it once all sites have the file".to_owned());
     }

@@ -325,6 +325,19 @@ fn a_small_amount_of_disk_space_without_a_unit_gets_a_warning() {
 }
 
 #[test]
+fn modes_without_a_comma_between_them_get_a_warning() {
+    let warnings = |modes: &str| {
+        let file = format!("consistency \"{modes}\"");
+        loaded("", "", &file).unwrap().warnings.concat()
+    };
+    assert!(warnings("strong cart:=local").contains("`strong` has no effect"));
+    assert!(warnings("a:=strong b:=local").contains("`a:=strong` has no effect"));
+
+    assert_eq!(warnings("strong, cart:=local"), "");
+    assert_eq!(warnings("my cart:=local"), "");
+}
+
+#[test]
 fn a_secret_in_a_flag_gets_a_warning_that_names_the_file_option() {
     for (line, option) in [
         ("secret hunter2", "--secret-file"),

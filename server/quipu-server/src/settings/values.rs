@@ -199,6 +199,16 @@ pub(super) fn prefix_mode(text: &str) -> Result<(Vec<u8>, Mode), SettingError> {
     Ok((prefix_of(prefix.trim().as_bytes()).to_vec(), mode))
 }
 
+/// Returns a warning if a prefix seems to begin with another entry of `consistency`, as in `strong cart:=local`.
+pub(super) fn missing_comma_warning(prefix: &[u8]) -> Option<String> {
+    let prefix = String::from_utf8_lossy(prefix);
+    let (entry, _) = prefix.split_once(' ')?;
+    prefix_mode(entry).ok()?;
+    Some(format!(
+        "consistency: `{prefix}` is read as one prefix, so `{entry}` has no effect: separate the entries with a comma"
+    ))
+}
+
 pub(super) fn host_and_port(text: &str) -> Result<String, SettingError> {
     let (host, port) = text.rsplit_once(':').unwrap_or_default();
     if host.is_empty() || host.contains(['/', '@']) || port.parse::<u16>().is_err() {
