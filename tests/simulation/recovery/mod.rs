@@ -7,6 +7,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
 mod damaged_snapshot;
+mod manifest;
 mod restore;
 mod split;
 
@@ -131,7 +132,11 @@ impl Process {
                 &mut Replies::default(),
             );
         }
+        self.log_frames();
+    }
 
+    /// Adds the frames of the executed commands to the WAL.
+    fn log_frames(&mut self) {
         for frame in self.store.take_frames() {
             let mut record = Rope::default();
             append_record(&mut record, &frame.bytes);

@@ -172,18 +172,22 @@ impl<F: Files> DataDirWriter<F> {
             synced,
             ..self.manifest
         };
-        let written = manifest.write(&self.files);
+        let written = self
+            .sync_new_names(segments)
+            .and_then(|()| manifest.write(&self.files));
 
         let mut replaced = self.files.list()?;
         let has_manifest_file = replaced.iter().any(|name| name == Manifest::NAME);
         replaced.retain(|name| {
             manifest.is_replaced(name) || written.is_ok() && name == Manifest::OUTDATED
         });
-        if written.is_err() && has_manifest_file && !replaced.is_empty() {
+        if written.is_err() && !replaced.is_empty() {
             // Old files must be deleted even on a full disk, but the old manifest would then report them as missing.
-            // So set it aside.
-            let renamed = self.files.rename(Manifest::NAME, Manifest::OUTDATED);
-            renamed.or_else(|_| self.files.remove(Manifest::NAME))?;
+            // So set it aside. An earlier call may have done that, and failed to sync.
+            if has_manifest_file {
+                let renamed = self.files.rename(Manifest::NAME, Manifest::OUTDATED);
+                renamed.or_else(|_| self.files.remove(Manifest::NAME))?;
+            }
             self.files.sync()?;
         }
 
@@ -193,6 +197,15 @@ impl<F: Files> DataDirWriter<F> {
         written?;
         self.manifest = manifest;
         Ok(())
+    }
+
+    /// Syncs the directory before a manifest lists other files. A killed process can have left a file whose name is not
+    /// on disk, and a power cut could then keep the manifest without that file.
+    fn sync_new_names(&self, segments: &[u64]) -> io::Result<()> {
+        if segments == self.manifest.segments {
+            return Ok(());
+        }
+        self.files.sync()
     }
 
     /// Returns true if the WAL files or the synced position differ from the manifest. A new snapshot does not count.
