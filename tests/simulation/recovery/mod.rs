@@ -370,6 +370,33 @@ fn the_error_names_a_missing_or_truncated_file() {
 }
 
 #[test]
+fn a_write_that_the_full_disk_has_cut_short_does_not_look_like_corruption_after_a_power_cut() {
+    for seed in 0..500 {
+        let disk = Disk::new(seed);
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut process = Process::start(&disk, 1).unwrap();
+        process.writer.write().unwrap();
+        process.commit(&mut rng);
+        process.writer.write().unwrap();
+        let confirmed = count(&mut process.store);
+
+        disk.set_room(rng.usize(1..20));
+        process.commit(&mut rng);
+        process.writer.write().unwrap_err();
+        process.writer.sync().unwrap();
+
+        disk.set_room(usize::MAX);
+        process.commit(&mut rng);
+        process.commit(&mut rng);
+        process.writer.write().unwrap();
+        disk.cut_power();
+
+        let mut process = Process::start(&disk, 2).unwrap();
+        assert!(count(&mut process.store) >= confirmed);
+    }
+}
+
+#[test]
 fn a_segment_is_read_only_up_to_the_start_of_the_next() {
     let disk = Disk::new(1);
     let mut rng = fastrand::Rng::with_seed(1);

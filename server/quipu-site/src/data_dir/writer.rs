@@ -159,16 +159,19 @@ impl<F: Files> WalWriter<F> {
 
         let end = self.end();
         if self.written < end {
+            let remove_torn_record = || file.cut(self.written - self.base());
             if self.is_torn {
-                file.cut(self.written - self.base())?;
+                remove_torn_record()?;
             }
-            // The flag stays set if the write fails.
-            self.is_torn = true;
-            append_rope(
-                file,
-                &self.tail.unsynced,
-                distance(self.tail.synced, self.written),
-            )?;
+
+            let from = distance(self.tail.synced, self.written);
+            if let Err(error) = append_rope(file, &self.tail.unsynced, from) {
+                // No sync may save a part of a record. If a power cut lost the rest of its sector, but kept later
+                // records, recovery would take that for corruption.
+                let _ = remove_torn_record();
+                self.is_torn = true;
+                return Err(error);
+            }
             self.is_torn = false;
             self.written = end;
         }
