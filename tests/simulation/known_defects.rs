@@ -22,3 +22,32 @@ fn an_increment_that_races_with_del_and_persist_has_no_ttl() {
         expect(cluster, &[("GET n", "1")])
     });
 }
+
+/// The write of `z` drops the TTL that was retained for the hidden `y`. The last `DEL` removes the TTL that hid it.
+#[test]
+#[should_panic(expected = "HGET h y gives 1\n")]
+fn a_write_that_races_with_two_ttls_and_two_removals_expires() {
+    play(&SCRIPTED, |cluster| {
+        cluster.call_and_commit(0, "HSET h x 1");
+        cluster.converge()?;
+
+        cluster.disconnect(&[2]);
+        cluster.call_and_commit(1, "EXPIRE h 15");
+        cluster.call_and_commit(2, "EXPIRE h 8");
+        cluster.run(1000)?;
+
+        cluster.disconnect(&[1]);
+        cluster.call_and_commit(1, "DEL h");
+        cluster.run(3000)?;
+
+        cluster.disconnect(&[2]);
+        cluster.call_and_commit(0, "HSET h y 1");
+        cluster.call_and_commit(2, "DEL h");
+        cluster.run(5000)?;
+        cluster.call_and_commit(0, "HSET h z 1");
+
+        cluster.heal();
+        cluster.run(8000)?;
+        expect(cluster, &[("HGET h y", "")])
+    });
+}
