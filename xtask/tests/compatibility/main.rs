@@ -142,8 +142,7 @@ fn check_or_record(current: &BTreeMap<String, Api>) {
 
         let api = foreign::shorten_paths(name, api);
         for (release, released) in releases {
-            let released = foreign::shorten_paths(name, &released);
-            let broken = breaking_changes(&released, &api)
+            let broken = breaking_changes(&foreign::shorten_paths(name, &released), &api)
                 .into_iter()
                 .filter(|broken| !accepted.contains(broken));
             let broken: String = broken.map(|broken| broken.to_string() + "\n").collect();
