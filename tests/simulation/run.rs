@@ -115,10 +115,11 @@ impl Cluster {
         }
     }
 
-    /// Waits until all running sites serve, and are linked to each other.
+    /// Waits until all running sites serve, and are linked to each other. A read replica has no links.
     pub(crate) fn await_links(&mut self) -> Result<(), String> {
         self.run_until_goal(|cluster| {
-            let running = cluster.running();
+            let mut running = cluster.running();
+            running.retain(|at| !cluster.machines[*at].is_read_only);
             let is_linked = |at: &usize| {
                 let peers = cluster.site(*at).peers();
                 peers.filter(|(_, peer)| peer.is_linked()).count() + 1 == running.len()

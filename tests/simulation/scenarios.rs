@@ -453,6 +453,46 @@ fn the_shared_log_gets_snapshots_while_their_usual_author_is_behind() {
 
 #[test]
 #[ignore = "slow: long simulation"]
+fn a_read_replica_compacts_no_bits_that_a_joining_site_may_lack() {
+    let profile = Profile {
+        uses_shared_log: true,
+        has_read_replica: true,
+        ..SCRIPTED
+    };
+    play(&profile, |cluster| {
+        cluster.call_and_commit(0, "SETBIT b 0 1");
+        cluster.converge()?;
+
+        // The new site is cut off before the shared log has its membership.
+        let new = cluster.add_machine(Voter);
+        cluster.start(new);
+        while cluster.call(new, "GETBIT b 0") != Reply::Integer(1) {
+            ensure(cluster.now < 60_000, || "the site gets no data".to_owned())?;
+            cluster.run(1)?;
+        }
+        cluster.disconnect(&[new]);
+        cluster.run(500)?;
+        cluster.crash(new, false, Some(1));
+
+        // The frames of all members show that they have each bit, before the next one is set.
+        for bit in 1..4 {
+            for at in 0..3 {
+                cluster.call_and_commit(at, &format!("SETBIT b {bit} 1"));
+            }
+            cluster.run(1500)?;
+        }
+
+        ensure(cluster.is_writable(new), || {
+            "the site refuses writes".to_owned()
+        })?;
+        cluster.call_and_commit(new, "DEL b");
+        cluster.heal();
+        expect(cluster, &[("GETBIT b 0", "0"), ("BITCOUNT b", "3")])
+    });
+}
+
+#[test]
+#[ignore = "slow: long simulation"]
 fn a_site_that_keeps_writing_gets_the_frame_that_its_full_disk_has_discarded() {
     play(&SCRIPTED, |cluster| {
         cluster.machines[1].disk.set_room(0);

@@ -111,13 +111,15 @@ fn fold_hlls(others: &[NodeName], writers: &[NodeName], peers: &Peers, cx: &mut 
 /// Drops the metadata a read replica does not need. Its expired keys stay hidden until a member removes them.
 pub(crate) fn collect_read_only(
     members: &[NodeName],
+    shared_log: &SharedLog,
     requests: &mut ValueRequests,
     cx: &mut Cx<'_>,
 ) {
     drop(cx.store.keys.take_recent_reads());
     cx.store.clear_tombstones();
     cx.store.forget_continued_sums();
-    cx.store.update_stable(members);
+    cx.store
+        .update_stable_within(members, |_| Some(shared_log.preceding_joins()));
     if cx.store.keys.has_ids() {
         cx.store.forget_ids(members, &Version::default());
     }

@@ -699,7 +699,7 @@ impl Site {
             && cx.replica.is_read_replica()
         {
             homes.readiness.set_read_only();
-            maintenance::collect_read_only(others, missing_values, cx);
+            maintenance::collect_read_only(others, shared_log, missing_values, cx);
             self.retention
                 .trim(covered, log, snapshots.size(), &[], peers, cx);
             missing_values.request(peers, cx);
