@@ -457,6 +457,7 @@ fn a_read_replica_compacts_no_bits_that_a_joining_site_may_lack() {
     let profile = Profile {
         uses_shared_log: true,
         has_read_replica: true,
+        latencies: &[2],
         ..SCRIPTED
     };
     play(&profile, |cluster| {
