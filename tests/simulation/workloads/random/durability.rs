@@ -11,12 +11,14 @@
 use std::collections::BTreeSet;
 
 use quipu_crdt::ReplicaId;
-use quipu_site::{Barrier, Disk as _, Durability, WalOffset};
+use quipu_site::{Barrier, Disk as _, Durability, Role, WalOffset};
 use quipu_store::Version;
 
 use super::Cause;
 use super::history::{Change, History, Operation};
 use crate::cluster::Cluster;
+use crate::profile::Profile;
+use crate::scenarios::{SCRIPTED, play};
 
 /// The key of the operations whose content another workload checks.
 const EVENTS: &str = "xevents";
@@ -148,10 +150,15 @@ impl Cluster {
         let host = machine.host.as_ref().expect("the site runs");
         let frames = host.wal().frames_at_risk(loses_power);
 
-        for frame in frames.filter(|frame| frame.incarnation.node == machine.name) {
+        for frame in frames {
             let operations = self.history.operations_of(frame.incarnation);
             for op in operations.filter(|op| op.frame == Some(frame.last)) {
-                op.must_survive &= op.is_synced;
+                if frame.incarnation.node == machine.name {
+                    op.must_survive &= op.is_synced;
+                } else if loses_power {
+                    // `WAIT` does not promise that the other site has synced its copy.
+                    op.is_replicated = false;
+                }
             }
         }
     }
@@ -220,4 +227,31 @@ impl Cluster {
             op.is_synced |= is_synced;
         }
     }
+}
+
+#[test]
+fn a_write_that_passed_wait_may_be_lost_with_its_directory_and_the_power_of_its_copy() {
+    const TWO_SITES: Profile = Profile {
+        roles: &[Role::Voter; 2],
+        ..SCRIPTED
+    };
+    play(&TWO_SITES, |cluster| {
+        (0..2).for_each(|at| cluster.sync(at));
+        (0..10).for_each(|_| cluster.change_list_or_id_counter(1));
+        cluster.commit(1);
+        cluster.run(100)?;
+
+        let received = cluster.site(0).inspect().version();
+        for op in &mut cluster.history.operations {
+            op.is_replicated = op.is_in(&received);
+            op.must_survive = op.is_replicated;
+        }
+
+        cluster.crash(0, true, Some(500));
+        cluster.crash(1, false, Some(500));
+        cluster.machines[1].disk = cluster.empty_disk();
+        cluster.excuse_lost_directory(1);
+        cluster.run(1000)?;
+        cluster.check_durability(0)
+    });
 }
