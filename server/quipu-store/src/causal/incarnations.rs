@@ -785,6 +785,8 @@ impl Known {
 pub(crate) struct Sides {
     pub(crate) ours: Known,
     pub(crate) theirs: Known,
+    /// The changes that a `FLUSHALL` of either side has removed without a trace.
+    pub(crate) flushed: Known,
     /// Set when a merged counter keeps increments that one of the stores had removed. A tombstone must remove them.
     pub(crate) has_revived: Cell<bool>,
     /// The last increment of each sum that has caused this.
@@ -820,8 +822,9 @@ impl Sides {
 
 impl History {
     /// Joins the history of another store into this one, and returns the versions that both had before. Returns
-    /// `None` and changes nothing if there would be too many incarnations.
-    pub(crate) fn merge(&mut self, other: &Self) -> Option<Sides> {
+    /// `None` and changes nothing if there would be too many incarnations. `flushed` has the changes that each
+    /// store has flushed, by its own indexes.
+    pub(crate) fn merge(&mut self, other: &Self, flushed: [&[u64]; 2]) -> Option<Sides> {
         if !self.has_room_for(&other.ids) {
             return None;
         }
@@ -836,6 +839,12 @@ impl History {
             row
         };
         let theirs = translate(other.all_known());
+
+        let [our_flushed, their_flushed] = flushed;
+        let mut flushed = translate(their_flushed);
+        for (number, own) in flushed.iter_mut().zip(our_flushed) {
+            *number = (*number).max(*own);
+        }
 
         for (their_index, our_index) in (0..).zip(&indexes) {
             let at = usize::from(*our_index);
@@ -866,6 +875,7 @@ impl History {
         Some(Sides {
             ours: Known(ours),
             theirs: Known(theirs),
+            flushed: Known(flushed),
             has_revived: Cell::default(),
             revived_sums: RefCell::default(),
         })

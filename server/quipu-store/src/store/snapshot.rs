@@ -427,8 +427,9 @@ impl Store {
         let seed = self.keys.next_seed();
         let mut renamed = Self::restore(self.id(), seed, &other.snapshot_head())?;
         let mut history = self.history.clone();
+        let flushed = [&self.recent, &renamed.recent].map(RecentFrames::flushed_up_to);
         let sides = history
-            .merge(&renamed.history)
+            .merge(&renamed.history, flushed)
             .ok_or(FrameError::Malformed { at: 0 })?;
 
         self.tombstones.merge(&other.tombstones, &self.history);

@@ -44,6 +44,28 @@ fn a_merge_gives_the_same_content_as_the_frames() {
 }
 
 #[test]
+fn a_merge_counts_a_duplicate_once_a_flush_has_removed_the_original() {
+    // Either increment can be the excluded one.
+    for names in [["paris", "tokyo"], ["tokyo", "paris"]] {
+        let [mut flusher, mut other] = names.map(|name| store_at(name, 1, 10_000));
+        say(&mut flusher, "QUIPU.INCRBY n 5 ID a");
+        say(&mut other, "QUIPU.INCRBY n 5 ID a");
+        pass(&mut flusher, &mut other);
+        say(&mut flusher, "FLUSHALL");
+
+        let mut replayed = restored(&other, "replayed", 1);
+        pass(&mut flusher, &mut replayed);
+        assert_eq!(say(&mut replayed, "GET n"), bulk("5"));
+
+        for (one, two) in [(&flusher, &other), (&other, &flusher)] {
+            let mut merged = restored(one, "merged", 1);
+            merged.merge(two.snapshot()).unwrap();
+            assert_eq!(say(&mut merged, "GET n"), bulk("5"), "{names:?}");
+        }
+    }
+}
+
+#[test]
 fn a_merge_keeps_the_additions_to_a_sketch_that_a_flush_had_not_seen() {
     let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store_at(name, 1, 10_000));
     add_to_share(&mut paris, b"p", &["old"], 8);

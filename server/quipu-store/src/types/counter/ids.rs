@@ -485,6 +485,8 @@ impl Container for Ids {
     /// An id that both stores have counted is counted only once.
     fn merge(&mut self, other: &Self, sides: &Sides, history: &History, seed: u64) {
         let mut all = Self::new(seed);
+        // A flush also removes ids, so the increments that it had not seen are no longer duplicates of the others.
+        let mut outliving_flush = BTreeSet::new();
 
         let new = other
             .table
@@ -496,6 +498,11 @@ impl Container for Ids {
             let increments = sides.merge(ours, theirs, |increment| increment.dot);
             if !increments.is_empty() {
                 all.add(id, &increments);
+            }
+
+            let is_flushed = |increment: &Counted| sides.flushed.has(increment.dot);
+            if ours.iter().chain(theirs).any(is_flushed) {
+                outliving_flush.extend(increments);
             }
         }
 
@@ -509,9 +516,9 @@ impl Container for Ids {
             .excluded
             .iter()
             .filter(|(dot, _)| !sides.ours.has(**dot));
-        for (dot, by) in self.excluded.iter().chain(new) {
-            if !all.is_removed(*dot) {
-                all.add_excluded(*dot, *by);
+        for (&dot, &by) in self.excluded.iter().chain(new) {
+            if !all.is_removed(dot) && !outliving_flush.contains(&Counted { dot, by }) {
+                all.add_excluded(dot, by);
             }
         }
 
