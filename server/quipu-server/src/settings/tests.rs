@@ -327,8 +327,8 @@ fn a_small_amount_of_disk_space_without_a_unit_gets_a_warning() {
 #[test]
 fn modes_without_a_comma_between_them_get_a_warning() {
     let warnings = |modes: &str| {
-        let file = format!("consistency \"{modes}\"");
-        loaded("", "", &file).unwrap().warnings.concat()
+        let flag = format!("consistency {modes}");
+        loaded(&flag, "", "").unwrap().warnings.concat()
     };
     assert!(warnings("strong cart:=local").contains("`strong` has no effect"));
     assert!(warnings("a:=strong b:=local").contains("`a:=strong` has no effect"));
