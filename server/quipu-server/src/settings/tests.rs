@@ -328,7 +328,7 @@ fn a_small_amount_of_disk_space_without_a_unit_gets_a_warning() {
 fn modes_without_a_comma_between_them_get_a_warning() {
     let warnings = |modes: &str| {
         let flag = format!("consistency {modes}");
-        loaded(&flag, "", "").unwrap().warnings.concat()
+        loaded(&flag, "", "port 1").unwrap().warnings.concat()
     };
     assert!(warnings("strong cart:=local").contains("`strong` has no effect"));
     assert!(warnings("a:=strong b:=local").contains("`a:=strong` has no effect"));
