@@ -209,6 +209,20 @@ impl Counts {
         }
     }
 
+    /// Returns the increments of a counter that were removed by other events than these.
+    fn removed_outside(&self, counter: usize, events: &BTreeSet<usize>) -> u64 {
+        let mut removed = 0;
+        for (index, event) in self.events.iter().enumerate() {
+            if let Effect::Remove(increments) = event.effect
+                && event.counter == counter
+                && !events.contains(&index)
+            {
+                removed |= increments;
+            }
+        }
+        removed
+    }
+
     /// Returns the increments of a counter that are among some events.
     fn increments_among(&self, counter: usize, events: &BTreeSet<usize>) -> u64 {
         let mut balance = Balance::default();
@@ -442,6 +456,7 @@ impl Cluster {
             seen: shown,
         });
         let known = self.known_counts(at);
+        let is_reset_elsewhere = shown & !self.counts.removed_outside(counter.number, &known) == 0;
         let stored = &mut self.counts.counters[counter.number];
         let until = match (counter.ttl, counter.setter, counter.extender) {
             (Ttl::Late | Ttl::Extended, None, _) => {
@@ -450,6 +465,8 @@ impl Cluster {
             }
             (Ttl::Extended, Some(setter), None) => {
                 stored.extender = command;
+                // The extension will be left without a value, and its author then removes it.
+                stored.may_lose_extension |= is_reset_elsewhere;
                 (!known.contains(&setter.event)).then_some(expiry + EXTENSION)
             }
             _ => return false,
