@@ -34,6 +34,10 @@ pub(super) fn compile(root: &Path, directory: &Path, options: &[&str]) -> Result
         .env("RUSTC", toolchain::compiler(root, WASM)?);
     // Link-time optimization excludes incremental compilation.
     build.env("CARGO_INCREMENTAL", "0");
+    // Panic messages name the files of dependencies, and must not show where this machine keeps them.
+    let remap = format!("--remap-path-prefix={}=cargo", cargo_home()?.display());
+    let setting = format!("target.{WASM}.rustflags={}", serde_json::json!([remap]));
+    build.args(["--config", &setting]);
 
     // The crate itself is the last one that cargo reports.
     let files = compiled_files(&mut build)?;
@@ -42,4 +46,10 @@ pub(super) fn compile(root: &Path, directory: &Path, options: &[&str]) -> Result
             .is_some_and(|extension| extension == "wasm")
     });
     module.with_context(|| format!("{} is not a `cdylib`", directory.display()))
+}
+
+fn cargo_home() -> Result<PathBuf> {
+    let configured = std::env::var_os("CARGO_HOME").map(PathBuf::from);
+    let home = configured.or_else(|| Some(std::env::home_dir()?.join(".cargo")));
+    home.context("cannot find cargo's directory: set CARGO_HOME")
 }
