@@ -171,7 +171,7 @@ pub(super) const TEST: &[Step] = &[
     tests("store-tests", "Test the store and its replication, also in the simulator", Group::Store)
         .reading(Inputs::of(groups::STORE).with(&["docs/reference/compatibility.md"])),
     tests("library-tests", "Test the data types and the checkers of histories", Group::Library).reading(LIBRARY),
-    tests("other-tests", "Test the command line and the remaining packages", Group::Other).reading(RUST),
+    tests("other-tests", "Test the command line, node processes and the remaining packages", Group::Other).reading(RUST),
     step("end-to-end", "Test real processes: maelstrom-counter and examples/nodes",
         &[CC, NODE, PYTHON], end_to_end::check).reading(HARNESS),
     tests("harness-tests", "Test the nodes, their simulator and the harness", Group::Harness)
@@ -202,7 +202,7 @@ pub(super) const CHECK: &[Step] = &[
     step("runtimes", "Run Go, Rust, Ruby and Java in virtual time, and a task of the course in four languages",
         &[CC, GO, JDK, NODE, PYTHON, RUBY], runtimes::check).reading(HARNESS),
     step("go-examples", "Build the counters in examples/go, and check their verdicts", &[GO, NODE], go_examples::check)
-        .reading(HARNESS).computing(),
+        .reading(HARNESS),
     step("upgrade", "Upgrade clusters of the latest release, one site at a time and under load",
         &[GIT, NATS], previous::check_upgrades).reading(SERVER),
     step("deployment", "Follow deploy.md with the Debian package, the templates, Prometheus and a strict client",

@@ -27,6 +27,9 @@ pub(crate) const HARNESS: &[&str] = &[
 
 pub(crate) const LESSONS: &[&str] = &["quipu-lessons", "quipu-web"];
 
+/// The tests of the harness that start processes or servers, with timeouts in real time.
+const HARNESS_IN_REAL_TIME: &str = "package(=quipu-harness) & test(/^(processes|world)::/)";
+
 /// A group of tests. A test belongs to the first group that selects it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Group {
@@ -37,7 +40,7 @@ pub(crate) enum Group {
     Harness,
     Lessons,
     Server,
-    /// The command line, and every package that no other group names.
+    /// The command line, and every test that no other group selects.
     Other,
 }
 
@@ -70,7 +73,7 @@ impl Group {
             Self::Manual => "test(manual) | package(=xtask)".to_owned(),
             Self::Library => packages(LIBRARY),
             Self::Store => packages(STORE),
-            Self::Harness => packages(HARNESS),
+            Self::Harness => format!("({}) - ({HARNESS_IN_REAL_TIME})", packages(HARNESS)),
             Self::Lessons => packages(LESSONS),
             Self::Server => packages(&["quipu-admin", "quipu-server"]) + " | binary(=serve)",
             Self::Other => "all()".to_owned(),
