@@ -14,7 +14,7 @@ use anyhow::{Context, Result, anyhow};
 
 use crate::tree::{self, entries};
 
-/// Extensions of the files that are checked, besides `.ci/run`. Others, such as pictures and data, are skipped.
+/// Extensions of the files that are checked, besides `.ci/run`. Others are only searched for paths of a machine.
 const TEXT: [&str; 13] = [
     "c", "css", "html", "js", "json", "md", "py", "rs", "sh", "toml", "ts", "v", "yml",
 ];
@@ -26,6 +26,10 @@ const MAX_PAGE_BYTES: [(&str, usize); 2] = [("README.md", 8_000), ("ARCHITECTURE
 pub(crate) fn check(root: &Path) -> Result<String> {
     let mut files = tree::files(root, "")?;
     let mut violations = check_sizes(root, &files)?;
+
+    for path in files.iter().filter(|path| !is_text(path)) {
+        violations.extend(check_other_file(root, path)?);
+    }
 
     files.retain(|path| is_text(path));
     for path in &files {
@@ -84,6 +88,17 @@ fn check_file(root: &Path, path: &Path) -> Result<Vec<String>> {
         }
     }
     Ok(violations)
+}
+
+/// Returns a violation for each path of a machine in a file that need not be text. Compilers embed such paths.
+fn check_other_file(root: &Path, path: &Path) -> Result<Vec<String>> {
+    let bytes = fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let name = path.strip_prefix(root).unwrap_or(path).display();
+
+    let found = rules::machine_paths(&String::from_utf8_lossy(&bytes)).into_iter();
+    Ok(found
+        .map(|prefix| format!("{name}: `{prefix}` exists on one machine only"))
+        .collect())
 }
 
 fn is_text(path: &Path) -> bool {

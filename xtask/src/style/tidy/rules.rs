@@ -81,10 +81,7 @@ pub(crate) fn check_text(text: &str) -> Vec<Violation> {
                 "`{word}`: finish the work, or describe what is missing and why"
             ));
         }
-        for path in MACHINE_PATHS
-            .into_iter()
-            .filter(|path| has_path(line, path))
-        {
+        for path in machine_paths(line) {
             report(format!("`{path}` exists on one machine only"));
         }
         for host in REGISTRY_HOSTS
@@ -153,6 +150,12 @@ fn has_word(line: &str, word: &str) -> bool {
     })
 }
 
+/// Returns the [`MACHINE_PATHS`] that occur in a text.
+pub(crate) fn machine_paths(text: &str) -> Vec<&'static str> {
+    let paths = MACHINE_PATHS.into_iter();
+    paths.filter(|path| has_path(text, path)).collect()
+}
+
 /// True if `path` occurs in `line` as an absolute path, not in the middle of a longer one.
 fn has_path(line: &str, path: &str) -> bool {
     let part_of_path = |ch: char| ch.is_alphanumeric() || "_-.".contains(ch);
@@ -202,6 +205,12 @@ mod tests {
             check_text(&format!("see crates{}main", MACHINE_PATHS[2])),
             []
         );
+    }
+
+    #[test]
+    fn paths_of_one_machine_are_found_among_the_strings_of_a_binary() {
+        let strings = format!("src/lib.rs\0{}.cargo/lib.rs\0", MACHINE_PATHS[0]);
+        assert_eq!(machine_paths(&strings), [MACHINE_PATHS[0]]);
     }
 
     #[test]
