@@ -3,8 +3,8 @@
 //! Sites drop the metadata of old changes, and then cannot tell those changes apart. In most runs, a site removes a value
 //! of which it knows only a part. Exactly that part must go.
 
+use quipu_site::Durability;
 use quipu_site::Role::Voter;
-use quipu_site::{Disk as _, Durability};
 use quipu_store::Reply;
 
 use crate::cluster::Cluster;
@@ -129,7 +129,7 @@ fn a_lost_removal_that_returns_from_the_shared_log_removes_what_it_had_seen() {
     play(&profile, |cluster| {
         cluster.call_and_commit(0, "SETBIT k 0 1");
         cluster.sync(0);
-        stall(cluster, 0)?;
+        cluster.stall_disk(0)?;
         cluster.call_and_commit(0, "DEL k");
         cluster.run(500)?;
 
@@ -219,7 +219,7 @@ fn lose_and_delete(cluster: &mut Cluster, change: fn(u8) -> String) -> Result<()
     cluster.converge()?;
     cluster.sync(1);
 
-    stall(cluster, 1)?;
+    cluster.stall_disk(1)?;
     for step in 1..5 {
         cluster.call_and_commit(0, &change(step));
         for _ in 0..3 {
@@ -236,15 +236,6 @@ fn lose_and_delete(cluster: &mut Cluster, change: fn(u8) -> String) -> Result<()
     cluster.call_and_commit(1, "DEL k");
     cluster.heal();
     Ok(())
-}
-
-/// Begins a sync that never ends. Later frames do not even reach the operating system.
-fn stall(cluster: &mut Cluster, at: usize) -> Result<(), String> {
-    cluster.machines[at].stalled_until = cluster.now + 1_000_000;
-    cluster.call_and_commit(at, "INCR other");
-    cluster.host(at).wal_mut().request_sync();
-    cluster.commit(at);
-    cluster.run(10)
 }
 
 /// Lets site 0 add 5 and 1 to `usage`, each after a restart. The second increment folds the earlier sums.

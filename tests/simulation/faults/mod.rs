@@ -22,7 +22,7 @@ pub(crate) mod traps;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_crdt::ReplicaId;
-use quipu_site::{ReclaimOptions, Role};
+use quipu_site::{Disk as _, ReclaimOptions, Role, Wal as _};
 use quipu_store::{ELECTED, Version, Voter};
 
 use crate::cluster::disk::Disk;
@@ -265,6 +265,22 @@ impl Cluster {
         if let Some(downtime) = downtime {
             self.schedule(downtime, Event::Start(at));
         }
+    }
+
+    /// Begins a sync that never ends. Later frames do not even reach the operating system.
+    pub(crate) fn stall_disk(&mut self, at: usize) -> Result<(), String> {
+        self.machines[at].stalled_until = self.now + 1_000_000;
+        // The scheduled end of an earlier sync would also end this one.
+        self.run(self.timing.sync + 1)?;
+
+        self.call_and_commit(at, "INCR other");
+        self.host(at).wal_mut().request_sync();
+        self.commit(at);
+        self.run(10)?;
+
+        let wal = self.host(at).wal();
+        assert!(wal.synced() < wal.end(), "the disk of s{at} keeps working");
+        Ok(())
     }
 
     /// Suspends the process of a site for some milliseconds.
