@@ -42,6 +42,8 @@ pub(super) struct OpenBarrier {
     position: WalOffset,
     incarnation: ReplicaId,
     batch: u64,
+    /// True once the client has the replies to the batch. On its connection, they come before that of the barrier.
+    has_replies: bool,
 }
 
 impl History {
@@ -83,17 +85,9 @@ impl Cluster {
 
     /// Ends a batch of commands at a site, and replies to its client. Some clients then wait for a barrier.
     pub(crate) fn acknowledge_operations(&mut self, at: usize) {
-        let incarnation = self.machines[at].incarnation();
-        let batch = self.history.batches;
-        self.history.batches += 1;
-
-        if self.has_barriers() && self.rng.u8(..4) == 0 {
-            self.begin_barrier(at, batch);
-        }
-        self.reply_to_write(at, move |cluster| {
-            cluster.trace(|| format!("s{at} acknowledges batch {batch}"));
-            cluster.promise(incarnation, |op| op.batch == batch);
-        });
+        let waits = self.has_barriers() && self.rng.u8(..4) == 0;
+        let barrier = waits.then(|| self.draw(&BARRIERS));
+        self.end_batch(at, barrier);
     }
 
     /// Lets a client read all that the site's own clients have written.
@@ -115,8 +109,9 @@ impl Cluster {
     /// Ends the barriers of a site whose condition holds.
     pub(crate) fn pass_barriers(&mut self, at: usize) {
         let host = self.machines[at].host.as_ref().expect("the site runs");
-        let is_passed =
-            |open: &mut OpenBarrier| open.at == at && host.has_passed(open.barrier, open.position);
+        let is_passed = |open: &mut OpenBarrier| {
+            open.at == at && open.has_replies && host.has_passed(open.barrier, open.position)
+        };
         let passed: Vec<_> = self.history.barriers.extract_if(.., is_passed).collect();
 
         for open in passed {
@@ -201,8 +196,27 @@ impl Cluster {
         self.timing.durability != Durability::SharedLog && !self.profile.loses_messages
     }
 
-    fn begin_barrier(&mut self, at: usize, batch: u64) {
-        let barrier = self.draw(&BARRIERS);
+    fn end_batch(&mut self, at: usize, barrier: Option<Barrier>) {
+        let incarnation = self.machines[at].incarnation();
+        let batch = self.history.batches;
+        self.history.batches += 1;
+
+        if let Some(barrier) = barrier {
+            self.begin_barrier(at, batch, barrier);
+        }
+        self.reply_to_write(at, move |cluster| {
+            cluster.trace(|| format!("s{at} acknowledges batch {batch}"));
+            cluster.promise(incarnation, |op| op.batch == batch);
+
+            let mut barriers = cluster.history.barriers.iter_mut();
+            if let Some(open) = barriers.find(|open| open.batch == batch) {
+                open.has_replies = true;
+                cluster.pass_barriers(at);
+            }
+        });
+    }
+
+    fn begin_barrier(&mut self, at: usize, batch: u64, barrier: Barrier) {
         let wrote = self.finish_write(at).wrote();
         let position = self.call_host(at, Cause::Other, |host, cx| {
             host.begin_barrier(barrier, wrote, cx)
@@ -214,8 +228,8 @@ impl Cluster {
             position,
             incarnation: self.machines[at].incarnation(),
             batch,
+            has_replies: false,
         });
-        self.pass_barriers(at);
     }
 
     /// Records that a reply has promised some operations of an incarnation.
@@ -229,12 +243,13 @@ impl Cluster {
     }
 }
 
+const TWO_SITES: Profile = Profile {
+    roles: &[Role::Voter; 2],
+    ..SCRIPTED
+};
+
 #[test]
 fn a_write_that_passed_wait_may_be_lost_with_its_directory_and_the_power_of_its_copy() {
-    const TWO_SITES: Profile = Profile {
-        roles: &[Role::Voter; 2],
-        ..SCRIPTED
-    };
     play(&TWO_SITES, |cluster| {
         (0..2).for_each(|at| cluster.sync(at));
         (0..10).for_each(|_| cluster.change_list_or_id_counter(1));
@@ -251,6 +266,23 @@ fn a_write_that_passed_wait_may_be_lost_with_its_directory_and_the_power_of_its_
         cluster.crash(1, false, Some(500));
         cluster.machines[1].disk = cluster.empty_disk();
         cluster.excuse_lost_directory(1);
+        cluster.run(1000)?;
+        cluster.check_durability(0)
+    });
+}
+
+/// The copy is confirmed while the disk of the author holds back the reply to the write, and so that of `WAIT`.
+#[test]
+fn wait_promises_nothing_before_the_reply_to_its_write() {
+    play(&TWO_SITES, |cluster| {
+        cluster.stall_disk(1)?;
+        (0..10).for_each(|_| cluster.change_list_or_id_counter(1));
+        cluster.end_batch(1, Some(Barrier::Replicated { sites: 1 }));
+        cluster.run(300)?;
+
+        cluster.crash(1, false, Some(500));
+        cluster.crash(0, true, Some(500));
+        cluster.machines[1].stalled_until = 0;
         cluster.run(1000)?;
         cluster.check_durability(0)
     });
