@@ -364,6 +364,41 @@ fn a_stop_gives_up_on_a_home_that_has_learned_late_of_its_move() {
     });
 }
 
+/// Site 1 knows only itself and the namesake of the site that has left, so it keeps no frames for the new site.
+#[test]
+#[ignore = "slow: long simulation"]
+fn a_new_site_merges_with_one_that_has_dropped_its_wal_without_knowing_it() {
+    let profile = Profile {
+        roles: &[Voter; 2],
+        snapshots: &[1000],
+        ..LEAVING
+    };
+    play(&profile, |cluster| {
+        cluster.await_links()?;
+        cluster.converge()?;
+        cluster.disconnect(&[0]);
+        cluster.call_and_commit(0, "INCRBY n 1000");
+
+        let new = cluster.add_machine(Voter);
+        cluster.partition(&[0, new]);
+        cluster.start(new);
+        cluster.run(3000)?;
+        assert_eq!(leave(cluster, &[0])?, [Ok(())]);
+
+        cluster.partition(&[new]);
+        cluster.start(0);
+        for _ in 0..200 {
+            cluster.call_and_commit(1, "INCR n");
+            cluster.run(50)?;
+        }
+
+        cluster.recover()?;
+        expect(cluster, &[("GET n", "1200")])?;
+        assert!(cluster.nemesis.has_merged);
+        Ok(())
+    });
+}
+
 /// A site loses its directory, and all sites then reclaim its units again and again.
 fn reclaim_during_faults(cluster: &mut Cluster) -> Result<(), String> {
     cluster.begin_work();

@@ -157,9 +157,9 @@ impl Cluster {
         self.nemesis.has_merged = true;
         self.count_event("merged snapshots");
         let may_drop_wal = self.profile.disk.is_some() || self.profile.has_any(&[Fault::Schism]);
-        let were_wals_deleted = self
-            .machine_of(peer)
-            .is_some_and(|other| self.lacks_deleted_wal(at) && self.lacks_deleted_wal(other));
+        let were_wals_deleted = self.machine_of(peer).is_some_and(|other| {
+            self.has_departure_caused_merge(at, other) || self.has_departure_caused_merge(other, at)
+        });
         if !self.profile.loses_directories() && !may_drop_wal && !were_wals_deleted {
             self.fail(format!("s{at} merges snapshots although no WAL was lost"));
         }

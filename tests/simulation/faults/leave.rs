@@ -93,9 +93,18 @@ impl Cluster {
         }
     }
 
+    /// Returns true if a site lacks changes of a deleted WAL, and cannot send its own frames to `other` either. It may have
+    /// got these from another deleted WAL, or dropped them because it does not know `other` as a member.
+    pub(super) fn has_departure_caused_merge(&self, at: usize, other: usize) -> bool {
+        let name = self.machines[other].name;
+        let site = self.machines[at].site();
+        let is_stranger = site.is_none_or(|site| !site.members().contains_key(name.as_str()));
+        self.lacks_deleted_wal(at) && (is_stranger || self.lacks_deleted_wal(other))
+    }
+
     /// Returns true if a site lacks changes of a WAL that a departure has deleted. Their other holders may have got them
     /// in a snapshot, and then have no frames to send.
-    pub(super) fn lacks_deleted_wal(&self, at: usize) -> bool {
+    fn lacks_deleted_wal(&self, at: usize) -> bool {
         // A site that has just gone down cannot be asked.
         let site = self.machines[at].site();
         let mut deleted = self.nemesis.deleted_wals.iter();
