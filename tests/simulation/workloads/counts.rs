@@ -28,9 +28,11 @@ use quipu_site::forwarding::ForwardError;
 use quipu_store::{Frame, Reply, Version, results_of};
 
 use super::connection::{Connection, Submitted};
-use super::{parts, text};
+use super::{Workload, parts, text};
 use crate::cluster::Cluster;
+use crate::profile::Profile;
 use crate::run::ensure;
+use crate::scenarios::{SCRIPTED, play};
 
 /// The number of counters that clients use at a time.
 const ACTIVE: usize = 6;
@@ -684,4 +686,42 @@ impl Cluster {
 /// Returns the value of a counter, or 0 if it is missing. Anything but a natural number has impossible digits.
 fn value(reply: Reply) -> u64 {
     text(reply).map_or(0, |text| text.parse().unwrap_or(u64::MAX))
+}
+
+/// One Redis gives the same result if the extension comes first.
+#[test]
+fn an_extension_of_a_deleted_counter_need_not_save_the_next_increments() {
+    const COUNTS: Profile = Profile {
+        workload: Workload::Counts,
+        ..SCRIPTED
+    };
+    play(&COUNTS, |cluster| {
+        let counter = Counter {
+            kind: Kind::String,
+            expiry: Some(cluster.true_time() + 4000),
+            ttl: Ttl::Extended,
+            expiring: 1 + 4,
+            ..cluster.choose_counter()
+        };
+        cluster.counts.counters = vec![counter];
+        let count = |cluster: &mut Cluster, line, effect| {
+            cluster.count_locally(0, line, &[(0, effect)]);
+            cluster.acknowledge_operations(0);
+            cluster.run(500)
+        };
+
+        count(cluster, "INCRBY count0 1", Effect::Add(1))?;
+        cluster.disconnect(&[2]);
+        count(cluster, "DEL count0", Effect::Remove(1))?;
+        count(cluster, "INCRBY count0 4", Effect::Add(4))?;
+        cluster.run(1000)?;
+
+        for (at, shown) in [(0, 4), (2, 1)] {
+            assert!(cluster.set_late_ttl(at, cluster.counts.counters[0], shown));
+        }
+        cluster.heal();
+        cluster.run(5000)?;
+        cluster.converge()?;
+        cluster.check_counts()
+    });
 }
