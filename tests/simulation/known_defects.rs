@@ -1,6 +1,8 @@
 //! Scripted runs for the known defects of `docs/server/data-loss.md`. Each states the right result, and is expected to
 //! fail. Whoever fixes a defect removes `should_panic` and the row of the manual.
 
+use quipu_site::Role;
+
 use crate::scenarios::{SCRIPTED, expect, play};
 
 /// In every order in which one Redis keeps the increment, the key has no TTL.
@@ -49,5 +51,53 @@ fn a_write_that_races_with_two_ttls_and_two_removals_expires() {
         cluster.heal();
         cluster.run(8000)?;
         expect(cluster, &[("HGET h y", "")])
+    });
+}
+
+/// Site 0 has the word of the others that they lack no edit, when the last frame of the killed process reaches site 1.
+#[test]
+#[should_panic(expected = "GET k gives acb\n")]
+fn an_edit_that_arrives_after_the_restart_of_its_site_keeps_its_order() {
+    play(&SCRIPTED, |cluster| {
+        cluster.call_and_commit(0, "APPEND k a");
+        cluster.converge()?;
+        cluster.stall_disk(2)?;
+
+        cluster.delay(2, 1, 4500);
+        cluster.unlink(0, 2);
+        cluster.call_and_commit(2, "APPEND k b");
+        cluster.run(10)?;
+        cluster.crash(2, false, Some(0));
+        cluster.machines[2].stalled_until = 0;
+
+        cluster.call_and_commit(1, "APPEND k c");
+        cluster.run(6000)?;
+        expect(cluster, &[("GET k", "abc")])
+    });
+}
+
+/// Site 0 was down during the join, so it does not wait for the new site.
+#[test]
+#[should_panic(expected = "GET k gives acb\n")]
+fn an_edit_of_a_site_that_is_cut_off_right_after_its_join_keeps_its_order() {
+    play(&SCRIPTED, |cluster| {
+        cluster.call_and_commit(0, "APPEND k a");
+        cluster.converge()?;
+        cluster.crash(0, false, None);
+
+        let new = cluster.add_machine(Role::Voter);
+        cluster.start(new);
+        cluster.run_until(10_000, &|cluster| cluster.loaded_sites().contains(&new))?;
+        cluster.disconnect(&[new]);
+        cluster.call_and_commit(new, "APPEND k b");
+
+        cluster.start(0);
+        cluster.run(1000)?;
+        cluster.call_and_commit(1, "APPEND k c");
+        cluster.run(5000)?;
+
+        cluster.heal();
+        cluster.run(5000)?;
+        expect(cluster, &[("GET k", "abc")])
     });
 }
