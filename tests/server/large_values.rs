@@ -8,7 +8,9 @@ use crate::buffers::peak_memory_mb;
 const SIZE: u64 = 40;
 
 /// The maximum number of megabytes that a server may use beyond its idle size. A third copy would exceed it.
-const LIMIT: u64 = SIZE * 5 / 2;
+///
+/// Besides its two copies, a site that loads a snapshot takes 15 to 21 MB for a moment.
+const LIMIT: u64 = SIZE * 11 / 4;
 
 /// Returns a value of [`SIZE`] megabytes that is filled with `byte`.
 fn value(byte: u8) -> Vec<u8> {
