@@ -364,7 +364,7 @@ fn a_stop_gives_up_on_a_home_that_has_learned_late_of_its_move() {
     });
 }
 
-/// Site 1 knows only itself and the namesake of the site that has left, so it keeps no frames for the new site.
+/// Site 1 has not heard of the new site, so it drops its frames once the replacement of site 0 has them.
 #[test]
 #[ignore = "slow: long simulation"]
 fn a_new_site_merges_with_one_that_has_dropped_its_wal_without_knowing_it() {

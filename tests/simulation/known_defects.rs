@@ -54,7 +54,7 @@ fn a_write_that_races_with_two_ttls_and_two_removals_expires() {
     });
 }
 
-/// Site 0 has the word of the others that they lack no edit, when the last frame of the killed process reaches site 1.
+/// Site 0 folds `c` once all sites have it. Only then does the last frame of the killed process reach site 1.
 #[test]
 #[should_panic(expected = "GET k gives acb\n")]
 fn an_edit_that_arrives_after_the_restart_of_its_site_keeps_its_order() {

@@ -271,7 +271,7 @@ fn a_write_that_passed_wait_may_be_lost_with_its_directory_and_the_power_of_its_
     });
 }
 
-/// The copy is confirmed while the disk of the author holds back the reply to the write, and so that of `WAIT`.
+/// Site 0 confirms its copy, but the stalled disk of site 1 holds back both replies: to the write, and to `WAIT`.
 #[test]
 fn wait_promises_nothing_before_the_reply_to_its_write() {
     play(&TWO_SITES, |cluster| {
