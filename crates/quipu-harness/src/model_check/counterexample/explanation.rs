@@ -8,6 +8,8 @@ use super::{Failure, is_stale};
 use crate::check::{Cause, CauseKind, Support};
 use crate::text::escaped;
 
+const SWAP_DOES_NOT_CREATE: &str = "The key is missing, and the swap does not ask to create it";
+
 impl Failure {
     /// The cause that the marked step proves.
     pub(super) fn cause(&self, mark: Mark) -> Option<Cause> {
@@ -18,6 +20,7 @@ impl Failure {
             Mistake::MissingKey(call) => self.missing_key_cause(call, mark.at)?,
             Mistake::DoubledAdd(amount) => self.doubled_add_cause(mark.at, amount)?,
             Mistake::EndlessRetry => self.endless_retry_cause(mark.at)?,
+            Mistake::RefusedAdd(add) => self.refused_add_cause(add)?,
             Mistake::OldMessage { is_duplicate } => old_message_cause(is_duplicate),
         };
         Some(Cause {
@@ -59,12 +62,29 @@ impl Failure {
         let (store, node) = (event.from, event.to);
         let reason = match &seen.held {
             Some(_) => "The value has changed, so each attempt must start from a new read",
-            None => "The key is missing, and the swap does not ask to create it",
+            None => SWAP_DOES_NOT_CREATE,
         };
 
         let sentence =
             format!("Endless retry: {node} repeats a swap that {store} has refused. {reason}");
         Some((CauseKind::EndlessRetries, "compare-and-swap", sentence))
+    }
+
+    fn refused_add_cause(&self, add: usize) -> Option<Explanation> {
+        let (event, seen) = self.last_refusal(add)?;
+        let (store, node) = (event.from, event.to);
+        let action = &self.cluster.calls[add].action;
+        let reason = match &seen.held {
+            Some(_) => {
+                "A refused swap stores nothing, so the node must read again and retry until a swap succeeds"
+            }
+            None => SWAP_DOES_NOT_CREATE,
+        };
+
+        let sentence = format!(
+            "Refused swap: {node} acknowledges `{action}`, although {store} has refused its swap. {reason}"
+        );
+        Some((CauseKind::RefusalIgnored, "compare-and-swap", sentence))
     }
 
     fn missing_key_cause(&self, call: usize, at: Time) -> Option<Explanation> {

@@ -48,6 +48,8 @@ pub(super) enum Mistake {
     DoubledAdd(i128),
     /// A swap is repeated without end, although the store refuses it each time.
     EndlessRetry,
+    /// The add with this index is acknowledged, although the store has refused its last swap.
+    RefusedAdd(usize),
     /// An old message changes a value.
     OldMessage { is_duplicate: bool },
 }
@@ -125,9 +127,10 @@ impl Failure {
                     && (add.invoked..=until).contains(&event.at)
             })
         };
-        let calls = self.cluster.calls.iter();
-        let mut adds = calls.filter(|it| it.result() == Some(&Reply::AddOk) && it.precedes(read));
-        self.reply(adds.find(|add| !has_stored(add))?)
+        let is_early = |add: &Call| {
+            add.result() == Some(&Reply::AddOk) && add.precedes(read) && !has_stored(add)
+        };
+        self.unstored_add(self.cluster.calls.iter().position(is_early)?)
     }
 
     /// The index of a read from a store, before the final ones, that lacks an acknowledged add.
@@ -227,8 +230,29 @@ impl Failure {
         });
         // An account without a stored add may be that of another key.
         let is_sound = account.unexplained.is_empty() && !account.stored.is_empty();
-        let (_, first) = unstored.next().filter(|_| is_sound)?;
-        self.reply(first).filter(|_| unstored.next().is_none())
+        let (first, _) = unstored.next().filter(|_| is_sound)?;
+        self.unstored_add(first)
+            .filter(|_| unstored.next().is_none())
+    }
+
+    /// Marks the acknowledgement of the add with this index, which was not stored.
+    fn unstored_add(&self, add: usize) -> Option<Mark> {
+        Some(Mark {
+            mistake: self.last_refusal(add).map(|_| Mistake::RefusedAdd(add)),
+            ..self.reply(&self.cluster.calls[add])?
+        })
+    }
+
+    /// The last swap during a call, if the store has refused it, and the call's node has changed nothing meanwhile.
+    pub(super) fn last_refusal(&self, call: usize) -> Option<(&TraceEvent, &Observation)> {
+        if self.observations_during(call).any(|(_, seen)| seen.changed) {
+            return None;
+        }
+
+        self.observations_during(call)
+            .filter(|(_, seen)| matches!(seen.request, KvRequest::CompareAndSwap { .. }))
+            .last()
+            .filter(|(_, seen)| is_refused(seen))
     }
 
     /// The wrong reply to a read, if every acknowledged add was rightly stored before the read began.
@@ -281,7 +305,7 @@ impl Failure {
         }
         if let Some(add) = self.lost_add_acknowledged_at(decisive) {
             let is_stored = account.is_some_and(|it| it.stored.contains(&add));
-            return Ok(self.reply(&self.cluster.calls[add]).filter(|_| !is_stored));
+            return Ok(self.unstored_add(add).filter(|_| !is_stored));
         }
         if index == 0
             || self.is_sound_change(nodes, &checkpoints[index - 1], &checkpoints[index])?

@@ -350,7 +350,7 @@ impl<'a> Text<'a> {
         print_field(
             "Maelstrom",
             format!(
-                "{}, by its own checks of the official test",
+                "{}, by its checks of the official test, which Quipu reimplements",
                 maelstrom.word()
             ),
         );

@@ -33,14 +33,18 @@ fn assert_explains(story: &Outcome, marked: &str, cause: Option<&str>) {
 #[test]
 #[ignore = "needs python3"]
 fn the_acknowledgement_of_an_add_that_was_never_stored_is_marked() {
-    for (counter, marked) in [
-        (
-            "batch acknowledges too much",
-            "n0 tells c9 that the add is done",
-        ),
-        ("10 swaps at most", "n0 tells c6 that the add is done"),
-    ] {
-        assert_explains(&story(counter, Habit::None), marked, None);
+    let story = story("batch acknowledges too much", Habit::None);
+    assert_explains(&story, "n0 tells c9 that the add is done", None);
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn an_acknowledgement_after_a_refused_swap_leads_to_the_lesson_on_swaps() {
+    let cause = "Refused swap: n0 acknowledges `add 1`, although seq-kv has refused its swap";
+    for counter in ["10 swaps at most", "rival's swap taken for its own"] {
+        let story = story(counter, Habit::None);
+        assert_explains(&story, "n0 tells c6 that the add is done", Some(cause));
+        assert!(story.stdout.contains("compare-and-swap"), "{story:?}");
     }
 }
 
