@@ -119,7 +119,7 @@ Tasks:
                   at another site; takes `--program` and `--parallel`
   dist            Make the files of a release in target/dist: an archive, a Debian package, and an image's directory;
                   `dist --try` also installs the package in a fresh Debian, and starts the server there
-  record          Record the last commit's API and stored formats for the compatibility tests; once for each release
+  record          Record samples of the data that the last commit stores; once for each release
   npm             Build the tarball of the npm package; compiles no server, and runs no test
   example NAME    Build and start the example `shop` or `notes`: two pages at two sites, which also work offline
   web             Build the course in the browser, which `quipu learn --open` shows

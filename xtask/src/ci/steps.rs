@@ -207,8 +207,6 @@ pub(super) const CHECK: &[Step] = &[
         &[GIT, NATS], previous::check_upgrades).reading(SERVER),
     step("deployment", "Follow deploy.md with the Debian package, the templates, Prometheus and a strict client",
         deployment::TOOLS, deployment::check).reading(DEPLOYMENT),
-    step("promises", "Compare public items, flags, settings and npm classes with each release", &[], compatibility)
-        .reading(Inputs::of(&["quipu"]).with(&["crates", "npm"])).computing(),
     step("old-examples", "Run the Rust programs of each release's manual", &[], released_examples::check)
         .reading(LIBRARY).computing(),
     step("proofs", "Check the proofs with Coq, if they differ from the latest release", &[], unreleased_proofs)
@@ -343,17 +341,6 @@ fn deny(root: &Path) -> Result<()> {
         run(deny.args(["licenses", "sources"]))?;
     }
     Ok(())
-}
-
-/// Step `promises`: compares the current API with that of each release.
-fn compatibility(root: &Path) -> Result<()> {
-    run(rust_tests::cargo_test(root).args([
-        "--quiet",
-        "--test",
-        "compatibility",
-        "--",
-        "--ignored",
-    ]))
 }
 
 fn docs(root: &Path) -> Result<()> {

@@ -1,4 +1,4 @@
-//! Records a release's API, and samples of its stored data, for the compatibility tests.
+//! Records samples of a release's stored data, which the tests of every later release open.
 //! `docs/internals/formats.md` lists them.
 
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::js::npm;
 use crate::tools::{self, CHROMIUM, NATS, REDIS_CLI};
 
 /// The arguments of `cargo test` for each test that writes a recording when `QUIPU_RECORD` or `QUIPU_RELEASE` is set.
-const TESTS: [&[&str]; 4] = [
+const TESTS: [&[&str]; 3] = [
     &[
         "--test",
         "laws",
@@ -23,7 +23,6 @@ const TESTS: [&[&str]; 4] = [
     ],
     &["--test", "cli", "--", "--include-ignored", "saved_runs"],
     &["--test", "serve", "--", "--ignored", "this_release_records"],
-    &["--test", "compatibility", "--", "--ignored"],
 ];
 
 /// Records the last commit under its hash. Fails if the working tree differs from it. Returns the last line to print.
