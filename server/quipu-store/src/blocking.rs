@@ -3,13 +3,13 @@
 //! The store never waits: a blocking command that finds no data replies with a null. The host then keeps the
 //! client, and retries the command once its [`WaitCondition`] is satisfied.
 
-use crate::command::{Blocking, CommandSpec};
+use crate::commands::stock::writes::can_take_stock;
+use crate::commands::stream::groups::find_group;
+use crate::commands::stream::reading::{ReadOptions, SEPARATOR, last_entry, position_after};
 use crate::database::Database;
+use crate::dispatch::{Blocking, CommandSpec};
 use crate::keyspace::Content;
 use crate::store::Store;
-use crate::types::stock::writes::can_take_stock;
-use crate::types::stream::commands::groups::find_group;
-use crate::types::stream::commands::reading::{ReadOptions, SEPARATOR, last_entry, position_after};
 use crate::types::stream::id::Arrival;
 use crate::types::{Kind, Stream};
 

@@ -1,7 +1,7 @@
 //! The entry point for executing the store's commands.
 
-use crate::command::CommandSpec;
 use crate::database::Database;
+use crate::dispatch::CommandSpec;
 use crate::protocol::{ErrorReply, Output};
 use crate::script::{DirectCaller, Script};
 use crate::store::Store;

@@ -63,8 +63,8 @@
 //! - `store/`: [`Store`], which creates and applies changes. Three of its parts are kept with their features:
 //!   `draft/state/`, `script/state/` and `replay/state.rs`. `store/legacy/` reads the formats of earlier releases.
 //! - `revisions.rs`: users and function libraries, which all ranges of a server share.
-//! - `types/*/writes.rs`, `types/*/commands.rs`: each type's commands. `generic/`: those for any type.
-//! - `command/`: the table of commands. `blocking.rs`: blocked clients. `script/`: scripts in Lua.
+//! - `commands/`: the functions of each type's commands. `commands/generic/`: those for any type.
+//! - `dispatch/`: the table of commands. `blocking.rs`: blocked clients. `script/`: scripts in Lua.
 //! - `execute.rs`: the entry point for commands. `replay/`: applying the commands that a Redis replicates.
 //! - `digest.rs`: comparing a key between sites. `once/`: running a transaction that has an id.
 //! - `draft/`: the speculative store in which the leader of an elected home runs commands.
@@ -77,14 +77,14 @@ mod blocking;
 mod buffer;
 mod causal;
 mod collections;
-mod command;
+mod commands;
 mod database;
 mod digest;
+mod dispatch;
 pub mod draft;
 mod execute;
 mod format;
 mod frame;
-mod generic;
 mod keyspace;
 mod mode;
 mod number;
@@ -105,19 +105,26 @@ pub use blocking::{WaitCondition, pin_stream_positions};
 pub use buffer::{Rope, SharedBytes};
 pub use causal::Version;
 pub use collections::LazyFree;
-pub use command::{
+pub use commands::generic::databases::count_keys;
+pub use commands::generic::homes::move_home;
+pub use commands::generic::keys::{matching_keys, scan_keys, scan_tag};
+pub use commands::list::return_elements;
+pub use commands::state::writes::settle_disputes;
+pub use commands::stock::writes::recovery::{
+    StockScan, is_stranded_at_elected_home, park_stock, reclaim_stock, scan_stocks, settle_stock,
+};
+pub use commands::stock::writes::{give_stock, stock_of};
+pub use commands::string::writes::merges_edits;
+pub use database::{DATABASES, Database, RESERVED};
+pub use digest::{digest, digest_of_reply, is_small};
+pub use dispatch::{
     Blocking, COMMANDS, ChannelArgs, CommandGroup, CommandSpec, CommandTable, PoppedKeys, Routing,
     Section,
 };
-pub use command::{category, count_commands, flag, key_spec, write_help};
-pub use database::{DATABASES, Database, RESERVED};
-pub use digest::{digest, digest_of_reply, is_small};
+pub use dispatch::{category, count_commands, flag, key_spec, write_help};
 pub use execute::{execute, reject_unknown, run};
 pub use format::{DISK_REPORTS, FORMAT, OLDEST, OLDEST_WRITTEN};
 pub use frame::{Frame, FrameError, affects, keys_of, results_of};
-pub use generic::databases::count_keys;
-pub use generic::homes::move_home;
-pub use generic::keys::{matching_keys, scan_keys, scan_tag};
 pub use keyspace::{Keyspace, PREFETCHED};
 pub use mode::{Mode, UnknownMode, prefix_of, prefix_warning};
 pub use number::parse_integer;
@@ -151,14 +158,7 @@ pub use store::{
 };
 pub use types::change::Home;
 pub use types::counter::source::OUTBOX_PREFIX;
-pub use types::list::commands::return_elements;
 pub use types::raft_group::{ELECTED, Position, RaftGroup, Term, Voter};
-pub use types::state::writes::settle_disputes;
 pub use types::stock::SOLD_SUFFIX;
-pub use types::stock::writes::recovery::{
-    StockScan, is_stranded_at_elected_home, park_stock, reclaim_stock, scan_stocks, settle_stock,
-};
-pub use types::stock::writes::{give_stock, stock_of};
 pub use types::stock::{Directories, LogIdentity, SaleError, Stock};
 pub use types::stream::id::stream_ids_collide;
-pub use types::string::writes::merges_edits;

@@ -4,17 +4,17 @@
 //! expired must not reappear at another, so only an entry in the log may find that a key has expired. That entry records
 //! its time, and every later read waits for it.
 //!
-//! A command opts in with the flag [`PLAIN_READ`](crate::command::flag::PLAIN_READ). Any other goes through the log.
+//! A command opts in with the flag [`PLAIN_READ`](crate::dispatch::flag::PLAIN_READ). Any other goes through the log.
 
 use crate::causal::INTERVAL;
-use crate::command::CommandSpec;
 use crate::database::Database;
+use crate::dispatch::CommandSpec;
 use crate::keyspace::Content;
 use crate::mode::Mode;
 use crate::store::{Policy, Store};
 use crate::types::{Fields, Kind, Stream};
 
-/// Returns true if a [plain read](crate::command::flag::PLAIN_READ) has the same reply here as at the leader.
+/// Returns true if a [plain read](crate::dispatch::flag::PLAIN_READ) has the same reply here as at the leader.
 pub fn has_same_reply(
     store: &Store,
     database: Database,
@@ -59,8 +59,8 @@ pub(crate) fn has_no_other_clock(content: Content<'_>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::command::flag::PLAIN_READ;
-    use crate::command::{COMMANDS, CommandSpec};
+    use crate::dispatch::flag::PLAIN_READ;
+    use crate::dispatch::{COMMANDS, CommandSpec};
     use crate::testing::{pass, say, say_all, store_at};
 
     const NOW: u64 = 1_700_000_000_000;

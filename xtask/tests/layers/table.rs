@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 /// A module's entry in the table.
 pub(super) struct Entry {
-    /// The module's path as the table has it, such as `types/*/commands`.
+    /// The module's path as the table has it, such as `draft/state`.
     pub(super) pattern: String,
     /// The name of the layer.
     pub(super) layer: String,
@@ -20,7 +20,7 @@ impl Entry {
         let mut names = path.iter();
         self.pattern
             .split('/')
-            .all(|part| names.next().is_some_and(|name| part == "*" || part == name))
+            .all(|part| names.next().is_some_and(|name| part == name))
     }
 
     /// Returns true if `other` is in a lower layer, or in the same group.
@@ -36,15 +36,12 @@ pub(crate) struct Layers {
 }
 
 impl Layers {
-    /// Returns the most specific entry that contains `path`. A name is more specific than a `*`.
+    /// Returns the most specific entry that contains `path`.
     pub(super) fn entry_of(&self, path: &[String]) -> Option<&Entry> {
         self.entries
             .iter()
             .filter(|entry| entry.contains(path))
-            .max_by_key(|entry| {
-                let depth = entry.pattern.split('/').count();
-                (depth, !entry.pattern.contains('*'))
-            })
+            .max_by_key(|entry| entry.pattern.split('/').count())
     }
 
     /// Parses a row `layer: modules`, and adds it as the new top layer.

@@ -116,7 +116,7 @@ fn the_table_lists_exactly_the_modules_that_exist() {
     );
     assert_finds(&[("plain.rs", "")], "plain.rs:1: `plain` has no layer");
 
-    for gone in ["gone", "low/gone", "low/*/gone"] {
+    for gone in ["gone", "low/gone"] {
         assert_finds_with(
             &format!("{LAYERS} {gone}"),
             &[],
@@ -176,42 +176,33 @@ fn a_part_of_a_directory_can_have_a_lower_layer() {
 }
 
 #[test]
-fn the_commands_of_a_type_are_a_higher_layer() {
-    let rows = "bottom: low\ncenter: middle\nhandlers: {low/*/commands low/*/writes}\ntop: high";
-    let files_with = |file, text| {
-        [
-            (
-                "low/set/commands.rs",
-                "use crate::{middle, low::set::writes};",
-            ),
-            ("low/set/writes.rs", "use super::{Set, commands};"),
-            (file, text),
-        ]
-    };
+fn a_part_of_a_directory_can_have_a_higher_layer() {
+    let rows = "bottom: low\ncenter: middle\nhandlers: low/commands\ntop: high";
+    let files_with = |file, text| [("low/commands/mod.rs", "use crate::middle;"), (file, text)];
 
-    let files = files_with("high/table.rs", "use crate::low::set::commands;");
+    let files = files_with("high/table.rs", "use crate::low::commands;");
     assert_eq!(violations(rows, &files), [""; 0]);
 
     for (file, text, expected) in [
         (
-            "low/set/mod.rs",
+            "low/part.rs",
             "use crate::middle;",
             "`low` may not import `middle`",
         ),
         (
-            "low/set/mod.rs",
+            "low/mod.rs",
             "pub use commands::add;",
-            "`low` may not import `low/*/commands`",
+            "`low` may not import `low/commands`",
         ),
         (
-            "low/set/commands/add.rs",
+            "low/commands/add.rs",
             "use crate::high;",
-            "`low/*/commands` may not import `high`",
+            "`low/commands` may not import `high`",
         ),
         (
             "middle.rs",
-            "use crate::low::set::writes;",
-            "`middle` may not import `low/*/writes`",
+            "use crate::low::commands;",
+            "`middle` may not import `low/commands`",
         ),
     ] {
         assert_finds_with(

@@ -6,12 +6,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::command::CommandSpec;
+use crate::commands::generic::databases::{check_flush, count_keys};
+use crate::commands::generic::keys::{matching_keys, resume_scan, scan_keys_in};
 use crate::database::Database;
+use crate::dispatch::CommandSpec;
 use crate::draft::state::{flush_unheld, held_names, holds, holds_all_of, load, open_frames};
 use crate::frame::Parsed;
-use crate::generic::databases::{check_flush, count_keys};
-use crate::generic::keys::{matching_keys, resume_scan, scan_keys_in};
 use crate::protocol::{Args, Output, Result, reply};
 use crate::store::Store;
 

@@ -34,15 +34,15 @@ mod tests;
 
 use smallvec::SmallVec;
 
-use crate::command::{Blocking, CommandSpec};
+use crate::commands::generic::{databases, sort};
 use crate::database::Database;
+use crate::dispatch::{Blocking, CommandSpec};
 pub use crate::draft::state::{
     copied_bytes, end, enter, extend_locks, has_changes, leave, load, measure_copies, memory, new,
     open_frames, release, trim,
 };
 use crate::draft::state::{holds, load_swapped};
 use crate::execute;
-use crate::generic::{databases, sort};
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{Args, Output, is};
 use crate::script::{Caller, Script};

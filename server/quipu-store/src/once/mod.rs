@@ -5,17 +5,17 @@
 
 use std::collections::BTreeSet;
 
-use crate::command::key_spec::KeyRange;
-use crate::command::{CommandSpec, PoppedKeys};
+use crate::commands::transaction::writes::correct_before_reset;
+pub use crate::commands::transaction::writes::{
+    correct_all_duplicates, correct_duplicates, review_duplicates,
+};
+use crate::commands::transaction::{self, id_hash};
 use crate::database::Database;
+use crate::dispatch::key_spec::KeyRange;
+use crate::dispatch::{CommandSpec, PoppedKeys};
 use crate::protocol::{ErrorReply, is};
 use crate::store::Store;
 use crate::store::transaction::OnceStage;
-use crate::types::transaction::commands::{self, id_hash};
-use crate::types::transaction::writes::correct_before_reset;
-pub use crate::types::transaction::writes::{
-    correct_all_duplicates, correct_duplicates, review_duplicates,
-};
 use crate::types::transaction::{CountFingerprint, IdHash};
 
 /// The option of `QUIPU.ONCE` that makes its transaction a decision.
@@ -88,7 +88,7 @@ pub fn classify(queue: &[(&CommandSpec, Vec<Vec<u8>>)]) -> Option<OnceKind> {
     let (_, first) = queue
         .first()
         .filter(|(command, _)| command.name == COMMAND)?;
-    if commands::is_decision(&first[1..]) {
+    if transaction::is_decision(&first[1..]) {
         return Some(OnceKind::Decision);
     }
 
@@ -103,7 +103,7 @@ pub fn classify(queue: &[(&CommandSpec, Vec<Vec<u8>>)]) -> Option<OnceKind> {
 
 /// Returns true if a transaction has an id with the option `LOCAL`. It never leaves the site of its client.
 pub fn is_local(queue: &[(&CommandSpec, Vec<Vec<u8>>)]) -> bool {
-    matches!(queue, [(command, call), ..] if command.name == COMMAND && commands::is_local(&call[1..]))
+    matches!(queue, [(command, call), ..] if command.name == COMMAND && transaction::is_local(&call[1..]))
 }
 
 fn check_count(
@@ -178,7 +178,7 @@ pub fn begin(store: &mut Store, calls: &[Vec<impl AsRef<[u8]>>]) -> bool {
             .is_some_and(|name| is(AsRef::as_ref(name), COMMAND))
     };
     match calls.first().filter(has_id) {
-        Some(first) if commands::is_decision(&first[1..]) => {
+        Some(first) if transaction::is_decision(&first[1..]) => {
             store.once = OnceStage::Announced {
                 fingerprint: fingerprint(calls),
                 increments: CountFingerprint::default(),

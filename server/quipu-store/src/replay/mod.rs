@@ -16,8 +16,8 @@ mod tests;
 use std::borrow::Cow;
 use std::fmt;
 
-use crate::command::{CommandSpec, flag};
 use crate::database::{DATABASES, Database};
+use crate::dispatch::{CommandSpec, flag};
 use crate::execute::run;
 use crate::number::Number;
 use crate::protocol::{ErrorReply, Replies, Reply, float, is};

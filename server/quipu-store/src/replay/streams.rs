@@ -6,10 +6,10 @@
 //! `DELREF` or `ACKED`.
 
 use super::{PRODUCER_IDS, SourceCall, Translation, find_list, number};
+use crate::commands::stream::deletion::References;
+use crate::commands::stream::parse_id;
 use crate::protocol::is;
 use crate::types::Stream;
-use crate::types::stream::commands::deletion::References;
-use crate::types::stream::commands::parse_id;
 use crate::types::stream::id::Id;
 
 /// The options of `XADD` and `XTRIM`, and the arguments after them.

@@ -1,12 +1,12 @@
 //! The server's commands that also run in scripts, or at a home. The server's command table has these same entries.
 
 use super::{Caller, Script};
-use crate::command::flag::{
+use crate::dispatch::flag::{
     ALLOW_SUBSCRIBED, BESIDE_FORWARDED, BESIDE_SCRIPTS, FAST, LOADING, MAY_REPLICATE, NEEDS_CLOCK,
     NEEDS_DATA, PUBSUB, STALE,
 };
-use crate::command::key_spec::NOT_KEY;
-use crate::command::{ChannelArgs, CommandSpec as Spec};
+use crate::dispatch::key_spec::NOT_KEY;
+use crate::dispatch::{ChannelArgs, CommandSpec as Spec};
 use crate::protocol::{Args, ErrorReply, OK, Output, Result, Status, is, reply};
 use crate::store::Store;
 

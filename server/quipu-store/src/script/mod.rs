@@ -48,8 +48,8 @@ use std::time::Duration;
 use quipu_lua::Progress;
 use smallvec::SmallVec;
 
-use crate::command::CommandSpec;
 use crate::database::Database;
+use crate::dispatch::CommandSpec;
 use crate::protocol::{ErrorReply, Output};
 use crate::script::state::cache::Cache;
 use crate::script::state::{Hash, ScriptFlags, ScriptSource, hash};

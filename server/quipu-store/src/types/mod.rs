@@ -1,7 +1,6 @@
-//! The data types. Each has a directory with its state, its writes and its commands.
+//! The data types. Each has a directory with its state, which is the content of one key, and with its changes.
 //!
-//! A type's state is the content of one key, and lies in a layer below the keyspace. Its writes and commands
-//! use the store, and lie in layers above it.
+//! The types lie below the keyspace, and never use the store. Their commands do, and are in [`crate::commands`].
 //!
 //! # Terms
 //!
@@ -114,7 +113,7 @@ with_types!(parts::types);
 pub(crate) const ENTRY: usize = 40;
 
 /// Sorts values and removes duplicates.
-fn distinct<T: Ord>(mut values: Vec<T>) -> Vec<T> {
+pub(crate) fn distinct<T: Ord>(mut values: Vec<T>) -> Vec<T> {
     values.sort_unstable();
     values.dedup();
     values
@@ -122,7 +121,7 @@ fn distinct<T: Ord>(mut values: Vec<T>) -> Vec<T> {
 
 /// Returns names in order and without duplicates.
 #[inline]
-fn distinct_names<'a>(names: impl Iterator<Item = &'a [u8]>) -> Few<&'a [u8]> {
+pub(crate) fn distinct_names<'a>(names: impl Iterator<Item = &'a [u8]>) -> Few<&'a [u8]> {
     let mut all = Few::new();
     for name in names {
         all.push(name);
@@ -162,7 +161,7 @@ pub(crate) type Few<T> = SmallVec<[T; 1]>;
 
 /// Converts names or values to the type that [`Change`] holds.
 #[inline]
-fn as_bytes<'a>(texts: &[&'a [u8]]) -> Few<&'a Bytes> {
+pub(crate) fn as_bytes<'a>(texts: &[&'a [u8]]) -> Few<&'a Bytes> {
     match texts {
         [one] => Few::from_buf([Bytes::new(one)]),
         _ => Few::from_vec(texts.iter().map(|text| Bytes::new(text)).collect()),

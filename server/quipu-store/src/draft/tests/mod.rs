@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use cluster::{Cluster, START, run};
 
+use crate::commands::string::writes::write_part;
 use crate::testing::{bulk, frames_of, ok, restored, say, unlink_without_list};
-use crate::types::string::writes::write_part;
 use crate::{
     Caller, CommandSpec, Database, EventFilter, EvictionOrder, Gauges, Output, Policy, Replies,
     Reply, Script, Store, draft, keys_of, results_of,

@@ -6,9 +6,7 @@
 //! - `partial_sum.rs`: the compact encoding of such a sum. `ids.rs`: the ids that deduplicate increments.
 //! - `few_ids.rs`: the compact encoding of a counter with ids. `retention.rs`: when ids are forgotten.
 //! - `source.rs`: the flag that protects a key from eviction if it records how far `QUIPU.FROM` has counted a source.
-//! - `commands/`: `INCR` and its relatives, exactly-once counting, and sliding windows.
 
-pub(crate) mod commands;
 pub(crate) mod few_ids;
 pub(crate) mod ids;
 pub(crate) mod partial_sum;

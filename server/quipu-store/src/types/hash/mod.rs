@@ -7,9 +7,7 @@
 //!
 //! - `table.rs`: the table. `series.rs`: a third encoding, for the counters of a sliding window.
 //! - `schedule.rs`: the fields in the order of their expiries. A block becomes a table while it has expired fields.
-//! - `commands/`: `HSET` and its relatives. `commands/expiry.rs`: `HEXPIRE` and its relatives.
 
-pub(crate) mod commands;
 mod schedule;
 mod series;
 mod table;

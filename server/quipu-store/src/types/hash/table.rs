@@ -68,7 +68,7 @@ impl TableEntry for FieldEntry {
 impl FieldEntry {
     /// Returns the value of a field that has not expired as a whole.
     #[inline]
-    pub(super) fn visible(&self, history: &History) -> Visible<'_> {
+    pub(crate) fn visible(&self, history: &History) -> Visible<'_> {
         match self {
             Self::Counter(_, counter) => counter.visible(),
             Self::Other(_, scalar) => visible_value(scalar, history),

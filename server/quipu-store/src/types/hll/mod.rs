@@ -8,14 +8,13 @@
 //!
 //! - `registers.rs`: the encodings of registers. `estimate.rs`: the number of elements.
 //! - `log.rs`: single additions. `fold.rs`: folding them. `legacy.rs`: additions from before format 9.
-//! - `snapshot.rs`: the encoding in snapshots. `commands.rs`: `PFADD` and its relatives.
+//! - `snapshot.rs`: the encoding in snapshots.
 
-pub(crate) mod commands;
 mod estimate;
 mod fold;
 mod legacy;
 mod log;
-mod registers;
+pub(crate) mod registers;
 mod snapshot;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -89,7 +88,7 @@ impl Hll {
     }
 
     /// Returns the estimated number of elements.
-    fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         *self
             .count
             .get_or_init(|| match (&self.sketches[..], &self.shares[..]) {
@@ -105,14 +104,14 @@ impl Hll {
             })
     }
 
-    fn ranks(&self) -> Ranks {
+    pub(crate) fn ranks(&self) -> Ranks {
         let mut ranks = Ranks::default();
         Self::raise_union(&[self], &mut ranks);
         ranks
     }
 
     /// Raises `ranks` to the registers of several HLLs.
-    fn raise_union(hlls: &[&Self], ranks: &mut Ranks) {
+    pub(crate) fn raise_union(hlls: &[&Self], ranks: &mut Ranks) {
         for hll in hlls {
             hll.log
                 .registers()
@@ -129,7 +128,7 @@ impl Hll {
     }
 
     /// Returns true if raising the register would change nothing.
-    fn covers(&self, register: Register) -> bool {
+    pub(crate) fn covers(&self, register: Register) -> bool {
         self.sketches
             .iter()
             .any(|sketch| sketch.packed().covers(register))
@@ -138,7 +137,7 @@ impl Hll {
     }
 
     /// Returns true if elements were added before format 5, with another hash.
-    fn has_legacy_hash(&self, history: &History) -> bool {
+    pub(crate) fn has_legacy_hash(&self, history: &History) -> bool {
         self.sketches.iter().any(|sketch| sketch.has_legacy_hash)
             || self
                 .live_shares()

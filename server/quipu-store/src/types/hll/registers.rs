@@ -25,7 +25,7 @@ const MAX_OFFSET: u8 = MAX_RANK - MAX_NIBBLE;
 
 /// The index of a register and its rank, ordered by index first. The default raises nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Register(u32);
+pub(crate) struct Register(u32);
 
 impl Register {
     pub(super) const BITS: u32 = INDEX_BITS + RANK_BITS;
@@ -37,7 +37,7 @@ impl Register {
 
     /// Returns the register that an element with this hash raises.
     #[expect(clippy::cast_possible_truncation, reason = "14 bits, and at most 64")]
-    pub(super) fn of_hash(hash: u64) -> Self {
+    pub(crate) fn of_hash(hash: u64) -> Self {
         let zeros = (hash << INDEX_BITS).leading_zeros() as u8;
         Self::new(
             (hash >> (u64::BITS - INDEX_BITS)) as u32,
@@ -80,7 +80,7 @@ impl Register {
 }
 
 /// The rank of each register, in one byte.
-pub(super) struct Ranks(Vec<u8>);
+pub(crate) struct Ranks(Vec<u8>);
 
 impl Default for Ranks {
     fn default() -> Self {
@@ -99,7 +99,7 @@ impl Ranks {
     }
 
     /// Raises all registers, in order.
-    pub(super) fn raise_all(&mut self, others: impl IntoIterator<Item = u8>) {
+    pub(crate) fn raise_all(&mut self, others: impl IntoIterator<Item = u8>) {
         for (rank, other) in self.0.iter_mut().zip(others) {
             *rank = other.max(*rank);
         }
@@ -115,14 +115,14 @@ impl Ranks {
     }
 
     /// Clears the registers that are no higher than in `known`.
-    pub(super) fn subtract(&mut self, known: &Self) {
+    pub(crate) fn subtract(&mut self, known: &Self) {
         for (rank, known) in self.0.iter_mut().zip(&known.0) {
             *rank = if *rank > *known { *rank } else { 0 };
         }
     }
 
     /// Returns the estimated number of distinct elements.
-    pub(super) fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         // Neighbours often have the same rank. With one histogram, each increment would wait for the previous one.
         let mut lanes: [Histogram; 4] = [[0; _]; _];
         for ranks in self.0.as_chunks::<4>().0 {
@@ -136,7 +136,7 @@ impl Ranks {
     }
 
     /// Returns the [`PackedRanks`] encoding. It is empty if all ranks are 0.
-    pub(super) fn pack(&self) -> Vec<u8> {
+    pub(crate) fn pack(&self) -> Vec<u8> {
         let raised: u16 = self.0.iter().map(|rank| u16::from(*rank > 0)).sum();
         let mut bytes = Vec::new();
         if fits_sparse(raised.into()) {
@@ -227,7 +227,7 @@ impl<'a> PackedRanks<'a> {
 }
 
 /// Returns the [`PackedRanks`] encoding of some registers.
-pub(super) fn pack(registers: &mut [Register]) -> Vec<u8> {
+pub(crate) fn pack(registers: &mut [Register]) -> Vec<u8> {
     if !fits_sparse(registers.len()) {
         let mut ranks = Ranks::default();
         for register in registers {

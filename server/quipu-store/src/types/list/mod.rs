@@ -4,9 +4,8 @@
 //!
 //! The removal of many adjacent elements is a small change, because it names only the first and the last position.
 //!
-//! `position.rs` has the positions and their encoding, and `commands.rs` has `LPUSH` and its relatives.
+//! `position.rs` has the positions and their encoding.
 
-pub(crate) mod commands;
 pub(crate) mod position;
 
 use std::ops::Range;

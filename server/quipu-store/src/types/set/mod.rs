@@ -1,7 +1,6 @@
 //! The members of a set. A removal affects only the additions that its author had seen, so a concurrent
-//! addition wins. `commands.rs` has `SADD` and its relatives.
+//! addition wins.
 
-pub(crate) mod commands;
 mod member_name;
 
 use std::borrow::Cow;
@@ -270,7 +269,7 @@ impl Members {
     }
 
     /// Visits the members in the order of [`Self::names`], without an allocation for each integer.
-    fn for_each_name(&self, mut visit: impl FnMut(&[u8])) {
+    pub(crate) fn for_each_name(&self, mut visit: impl FnMut(&[u8])) {
         match self {
             Self::Small(block) => {
                 for (name, ..) in block.parts() {

@@ -13,7 +13,7 @@ const MAX_SETTLEMENTS: u8 = 64;
 
 /// The progress of the disputes about one key at this site.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Dispute {
+pub(crate) struct Dispute {
     /// True if another site may have different content under some id.
     is_open: bool,
     /// The highest rank so far: the round of a settlement, and the hash of its state. The *round* of a settlement is
@@ -48,7 +48,7 @@ impl Dispute {
     }
 
     /// Returns the round of the settlement that this site must write, if any.
-    pub(super) fn due_round(&self) -> Option<u64> {
+    pub(crate) fn due_round(&self) -> Option<u64> {
         (self.is_open && self.settlements < MAX_SETTLEMENTS).then(|| self.rank.0.saturating_add(1))
     }
 }

@@ -18,7 +18,7 @@ const MIN_GROWTH: usize = 1 << 10;
 
 /// A state or a delta, and its size.
 #[derive(Clone)]
-pub(super) struct MeasuredState {
+pub(crate) struct MeasuredState {
     state: AnyState,
     estimate: EstimateCell,
     /// The size of the deltas that were joined since the last compaction, in bytes.
@@ -89,12 +89,12 @@ impl MeasuredState {
     }
 
     /// Returns the state, which may still hold some deleted text.
-    pub(super) const fn state(&self) -> &AnyState {
+    pub(crate) const fn state(&self) -> &AnyState {
         &self.state
     }
 
     /// Encodes the state without its deleted text.
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         encode_for_readers(self.state.clone())
     }
 
@@ -110,7 +110,7 @@ impl MeasuredState {
     ///
     /// A trial also updates the estimate, and assumes that an accepted delta is joined. So if the result is `None`,
     /// the caller must join the delta.
-    pub(super) fn excess(
+    pub(crate) fn excess(
         &self,
         delta: &AnyState,
         length: usize,

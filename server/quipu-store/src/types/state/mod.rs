@@ -11,16 +11,13 @@
 //! - `recent.rs`: the latest deltas, for readers that follow a key.
 //! - `dispute.rs`: a *dispute* is two contents under one id, after two clients have written as the same replica. A
 //!   site resolves it by writing its whole state, as a *settlement*.
-//! - `writes.rs`: joins, copies and dumps. `commands/`: `QUIPU.STATE`. `commands/orders.rs`: its subcommands for carts.
 
-pub(crate) mod commands;
 mod dispute;
 mod estimate;
 mod measured;
-mod recent;
+pub(crate) mod recent;
 #[cfg(test)]
 mod tests;
-pub(crate) mod writes;
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -36,11 +33,11 @@ use super::{ApplyContext, ENTRY, Older, Part};
 use crate::causal::{Author, Dot, History, Sides};
 use crate::collections::{Container, OVERHEAD};
 use dispute::Dispute;
-use measured::MeasuredState;
+pub(crate) use measured::MeasuredState;
 use recent::RecentDeltas;
 
 /// The prefix of the string that `DUMP` and `SAVE` write for a state, because Redis has no such type.
-const DUMP_PREFIX: &[u8] = b"QUIPU.STATE\0";
+pub(crate) const DUMP_PREFIX: &[u8] = b"QUIPU.STATE\0";
 
 /// The generations of the state under one key.
 #[derive(Clone, Default)]
@@ -49,8 +46,8 @@ pub(crate) struct Generations {
     /// The join of all generations, if there are several.
     union: Option<MeasuredState>,
     /// Empty until a reader follows the key, and again after any change that is not a delta.
-    recent: OnceLock<RecentDeltas>,
-    dispute: Dispute,
+    pub(crate) recent: OnceLock<RecentDeltas>,
+    pub(crate) dispute: Dispute,
 }
 
 /// A state, from the creation of its key on.
@@ -84,14 +81,14 @@ impl Generations {
     }
 
     /// Returns the state that readers see.
-    fn visible(&self) -> Option<&MeasuredState> {
+    pub(crate) fn visible(&self) -> Option<&MeasuredState> {
         self.union
             .as_ref()
             .or_else(|| Some(&self.all.first()?.content))
     }
 
     /// Returns the changes that created the generations.
-    fn creations(&self) -> impl Iterator<Item = Dot> {
+    pub(crate) fn creations(&self) -> impl Iterator<Item = Dot> {
         self.all.iter().map(|generation| generation.created)
     }
 
@@ -355,7 +352,7 @@ impl Container for Generations {
 }
 
 /// Encodes a state or a delta without its deleted text.
-fn encode_for_readers(mut state: AnyState) -> Vec<u8> {
+pub(crate) fn encode_for_readers(mut state: AnyState) -> Vec<u8> {
     state.drop_deleted_text();
     state.encode()
 }

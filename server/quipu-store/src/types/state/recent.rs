@@ -17,7 +17,7 @@ const MAX_BYTES: usize = 16 << 10;
 
 /// The latest deltas, in the order in which they were applied.
 #[derive(Clone)]
-pub(super) struct RecentDeltas {
+pub(crate) struct RecentDeltas {
     /// Each delta with the cursor before it.
     deltas: VecDeque<(u64, Box<[u8]>)>,
     size: usize,
@@ -27,7 +27,7 @@ pub(super) struct RecentDeltas {
 
 impl RecentDeltas {
     /// Begins at a random cursor.
-    pub(super) const fn new(cursor: u64) -> Self {
+    pub(crate) const fn new(cursor: u64) -> Self {
         Self {
             deltas: VecDeque::new(),
             size: 0,
@@ -47,7 +47,7 @@ impl RecentDeltas {
         }
     }
 
-    pub(super) const fn cursor(&self) -> u64 {
+    pub(crate) const fn cursor(&self) -> u64 {
         self.cursor
     }
 
@@ -57,7 +57,7 @@ impl RecentDeltas {
     }
 
     /// Returns the deltas after a cursor, or `None` if the cursor is unknown or too old.
-    pub(super) fn after(&self, cursor: u64) -> Option<Vec<&[u8]>> {
+    pub(crate) fn after(&self, cursor: u64) -> Option<Vec<&[u8]>> {
         let mut cursors = self
             .deltas
             .iter()

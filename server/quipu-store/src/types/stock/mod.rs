@@ -22,12 +22,6 @@
 //! negative. Since format 9, every site deducts such a *debt* from its own units until one has repaid it.
 //!
 //! The elected home has a share too. It holds the units of the strong stocks, which sell nowhere else.
-//!
-//! `writes/` reads, sells and moves units. `writes/owners.rs` finds the owner of a share, and `writes/recovery.rs` moves
-//! the units that their owner cannot sell. `commands.rs` has `QUIPU.STOCK`.
-
-pub(crate) mod commands;
-pub(crate) mod writes;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -39,7 +33,7 @@ use crate::causal::Dot;
 pub const SOLD_SUFFIX: &[u8] = b":sold";
 
 /// Number of hex digits of the time at which a generation began, and of the random number after it.
-const DIGITS: usize = 12;
+pub(crate) const DIGITS: usize = 12;
 
 /// A site's knowledge of the shared log that it uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -120,48 +114,48 @@ impl std::error::Error for SaleError {}
 
 /// The fields of a stock.
 #[derive(Default)]
-struct StockFields {
+pub(crate) struct StockFields {
     /// The generations that have a marker, ascending.
-    generations: Vec<String>,
+    pub(crate) generations: Vec<String>,
     /// The shares that can be sold.
-    valid: Vec<StockShare>,
+    pub(crate) valid: Vec<StockShare>,
     /// The shares that cannot be sold, because their generation was removed.
-    removed: Vec<StockShare>,
+    pub(crate) removed: Vec<StockShare>,
     /// The units by which valid shares are overdrawn.
-    debt: i64,
+    pub(crate) debt: i64,
 }
 
 impl StockFields {
     /// Returns the units that were added to removed generations. The two halves of a transfer cancel out.
-    fn removed_units(&self) -> i64 {
+    pub(crate) fn removed_units(&self) -> i64 {
         StockShare::sum(&self.removed).max(0)
     }
 }
 
 /// The units of one generation that may be sold with one directory.
-struct StockShare {
+pub(crate) struct StockShare {
     /// The site that ran with the directory when the share was made.
-    site: String,
-    directory: u64,
+    pub(crate) site: String,
+    pub(crate) directory: u64,
     /// The name of the marker, or an empty one if the stock is older than format 6.
-    generation: String,
-    count: i64,
+    pub(crate) generation: String,
+    pub(crate) count: i64,
 }
 
 impl StockShare {
-    fn sum<'a>(shares: impl IntoIterator<Item = &'a Self>) -> i64 {
+    pub(crate) fn sum<'a>(shares: impl IntoIterator<Item = &'a Self>) -> i64 {
         let counts = shares.into_iter().map(|share| share.count);
         counts.fold(0, i64::saturating_add)
     }
 
     /// Returns true if more was taken from the share than it had. Without a generation, a negative share only means that
     /// a sale was concurrent with a removal of the key.
-    const fn is_overdrawn(&self) -> bool {
+    pub(crate) const fn is_overdrawn(&self) -> bool {
         self.count < 0 && !self.generation.is_empty()
     }
 
     /// Returns the name of the share's field.
-    fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         share_field_name(&self.site, self.directory, &self.generation)
     }
 }
@@ -243,7 +237,7 @@ impl Directories {
     }
 
     /// Returns true if this site sells from the shares of a directory.
-    fn is_own(&self, directory: u64) -> bool {
+    pub(crate) fn is_own(&self, directory: u64) -> bool {
         self.own.contains(&directory)
     }
 
@@ -256,13 +250,13 @@ impl Directories {
             .filter(|directory| *directory > 0)
     }
 
-    const fn record_trade(&mut self) {
+    pub(crate) const fn record_trade(&mut self) {
         self.has_traded = true;
     }
 
     /// Returns the other site that runs with a directory. `site` ran with it when its share was made, and is assumed to
     /// do so still unless a link has shown otherwise.
-    fn owner_of<'a>(&'a self, site: &'a str, directory: u64) -> Option<&'a str> {
+    pub(crate) fn owner_of<'a>(&'a self, site: &'a str, directory: u64) -> Option<&'a str> {
         let owner = self.others.iter().find(|(_, known)| **known == directory);
         match owner {
             Some((owner, _)) => Some(owner),
@@ -308,12 +302,12 @@ impl Stock {
     }
 }
 
-fn share_field_name(site: &str, directory: u64, generation: &str) -> String {
+pub(crate) fn share_field_name(site: &str, directory: u64, generation: &str) -> String {
     format!("{site}:{directory:016x}{generation}")
 }
 
 /// Parses the name of a share's field.
-fn parse_share(field: &str, count: i64) -> Option<StockShare> {
+pub(crate) fn parse_share(field: &str, count: i64) -> Option<StockShare> {
     let (site, rest) = field.rsplit_once(':')?;
     let (directory, generation) = rest.split_at_checked(16)?;
     let directory = u64::from_str_radix(directory, 16).ok()?;
@@ -327,7 +321,7 @@ fn parse_share(field: &str, count: i64) -> Option<StockShare> {
 }
 
 /// Returns the time at which a generation began, if this is the name of a marker.
-fn generation_start(marker: &str) -> Option<u64> {
+pub(crate) fn generation_start(marker: &str) -> Option<u64> {
     let digits = marker.strip_prefix('@')?;
     if digits.len() != 2 * DIGITS || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
         return None;

@@ -160,14 +160,14 @@ impl Group {
     }
 
     /// Records that a consumer tries to read or claim entries.
-    pub(super) fn record_attempt(&self, consumer: &[u8], now: u64) {
+    pub(crate) fn record_attempt(&self, consumer: &[u8], now: u64) {
         if let Some(consumer) = self.consumers.get(consumer) {
             consumer.attempt.store(now, Ordering::Relaxed);
         }
     }
 
     /// Returns the time of a consumer's latest attempt at this site, or 0.
-    pub(super) fn attempt_of(&self, consumer: &[u8]) -> u64 {
+    pub(crate) fn attempt_of(&self, consumer: &[u8]) -> u64 {
         self.consumers
             .get(consumer)
             .map_or(0, |consumer| consumer.attempt.load(Ordering::Relaxed))

@@ -10,21 +10,18 @@
 //! - `id.rs`: ids and arrivals. `names.rs`: the names of fields. `authors.rs`, `id_set.rs`: indexes.
 //! - `groups.rs`, `pending.rs`: consumer groups and their pending entries.
 //! - `snapshot.rs`: snapshots and merges. `portable.rs`: the site-independent copy for `COPY` and `DUMP`.
-//! - `writes.rs`, `commands/`: `XADD` and its relatives.
 //!
 //! A consumer group's cursor is a version vector. It means the same at every site, so a new home continues where the
 //! previous one stopped.
 
 mod authors;
-pub(crate) mod commands;
 pub(crate) mod groups;
 pub(crate) mod id;
 mod id_set;
 mod names;
-mod pending;
-mod portable;
+pub(crate) mod pending;
+pub(crate) mod portable;
 mod snapshot;
-pub(crate) mod writes;
 
 use quipu_rdb::type_byte;
 use serde::{Deserialize, Serialize};
@@ -60,9 +57,9 @@ pub(crate) struct Stream {
     /// when all entries are removed, so an empty stream exists as in Redis.
     lasts: SmallVec<[(Dot, Id); 1]>,
     /// The number of entries that were ever added, as far as this site knows.
-    added: u64,
+    pub(crate) added: u64,
     /// The highest id that was removed with `XDEL`.
-    removed: Id,
+    pub(crate) removed: Id,
     authors: Authors,
     groups: Groups,
 }

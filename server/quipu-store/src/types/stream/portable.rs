@@ -12,31 +12,31 @@ use crate::collections::Container;
 pub(crate) struct PortableStream<'a> {
     /// The entries in order of arrival, which preserves the cursors of the groups. Each has
     /// alternating names and values.
-    pub(super) entries: Vec<(Id, Vec<&'a [u8]>)>,
-    pub(super) last: Id,
+    pub(crate) entries: Vec<(Id, Vec<&'a [u8]>)>,
+    pub(crate) last: Id,
     /// The number of entries that were ever added.
-    pub(super) added: u64,
+    pub(crate) added: u64,
     /// The highest id that was removed with `XDEL`.
-    pub(super) removed: Id,
-    pub(super) groups: Vec<PortableGroup<'a>>,
+    pub(crate) removed: Id,
+    pub(crate) groups: Vec<PortableGroup<'a>>,
 }
 
-pub(super) struct PortableGroup<'a> {
-    pub(super) name: &'a [u8],
+pub(crate) struct PortableGroup<'a> {
+    pub(crate) name: &'a [u8],
     /// The creation time and site, which decide between concurrent creations. See [`Group::birth`].
-    pub(super) birth: u64,
+    pub(crate) birth: u64,
     /// The number of entries up to the cursor of the group.
-    pub(super) delivered: usize,
+    pub(crate) delivered: usize,
     /// Entries up to this id are skipped. It is `Id::MIN` unless the cursor was set beyond the end of the stream.
-    pub(super) first: Id,
+    pub(crate) first: Id,
     /// The highest id that was delivered, or to which the cursor was set.
-    pub(super) last: Id,
+    pub(crate) last: Id,
     /// Redis's `entries-read`, if it is known.
-    pub(super) read: Option<u64>,
+    pub(crate) read: Option<u64>,
     /// The consumers, each with the time at which it was last active.
-    pub(super) consumers: Vec<(&'a [u8], u64)>,
+    pub(crate) consumers: Vec<(&'a [u8], u64)>,
     /// The pending entries: consumer, time, id and number of deliveries.
-    pub(super) pending: Vec<(&'a [u8], u64, Id, u64)>,
+    pub(crate) pending: Vec<(&'a [u8], u64, Id, u64)>,
 }
 
 impl Stream {

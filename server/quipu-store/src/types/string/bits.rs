@@ -551,7 +551,7 @@ fn put(string: &mut Vec<u8>, at: u32, is_one: bool) {
 }
 
 /// Returns `byte` with one bit set or cleared. `at` is the position of the bit in the whole string.
-pub(super) const fn with_bit(byte: u8, at: usize, is_one: bool) -> u8 {
+pub(crate) const fn with_bit(byte: u8, at: usize, is_one: bool) -> u8 {
     let mask = 128 >> (at % 8);
     if is_one { byte | mask } else { byte & !mask }
 }

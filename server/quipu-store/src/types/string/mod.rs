@@ -36,10 +36,8 @@
 //! - `packed_counter.rs`: the encoding of any other counter, and of those in large hashes and sorted sets.
 //! - `edit.rs`, `field.rs`: one edit. `edit_log.rs`: their order. `expiry/`: the expiries of a field.
 //! - `continued.rs`: the sums that a removal of 0.1.7 had seen, but did not list.
-//! - `writes.rs`, `commands/`: `SET`, bitmaps, `LCS` and their relatives.
 
-mod bits;
-pub(crate) mod commands;
+pub(crate) mod bits;
 mod continued;
 pub(crate) mod edit;
 mod edit_log;
@@ -51,7 +49,6 @@ mod packed_counter;
 mod plain;
 mod score;
 pub(crate) mod value;
-pub(crate) mod writes;
 mod written_counter;
 
 use std::borrow::Cow;

@@ -40,12 +40,12 @@ impl CountFingerprint {
     }
 
     /// Returns true if the two counts certainly add other amounts.
-    pub(super) const fn has_other_amounts(self, other: Self) -> bool {
+    pub(crate) const fn has_other_amounts(self, other: Self) -> bool {
         differ(self.bits() & 0xffff, other.bits() & 0xffff)
     }
 
     /// Returns true if the two counts certainly add to other keys, fields or members.
-    pub(super) const fn has_other_names(self, other: Self) -> bool {
+    pub(crate) const fn has_other_names(self, other: Self) -> bool {
         differ(self.bits() >> 16, other.bits() >> 16)
     }
 

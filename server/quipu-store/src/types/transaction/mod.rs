@@ -14,15 +14,13 @@
 //!
 //! - `record.rs`: the state of one id. `amounts.rs`: the increments of a run. `table.rs`: the ids of a key.
 //! - `open.rs`: the packed increments of the open counts. `fingerprint.rs`: the hash that recognizes a retry.
-//! - `commands.rs`: `QUIPU.ONCE`. `writes.rs`: corrections. `store/transaction.rs` records the running transaction.
+//! - `commands/transaction/` writes the corrections, and `store/transaction.rs` records the running transaction.
 
 mod amounts;
-pub(crate) mod commands;
 mod fingerprint;
 mod open;
 mod record;
 mod table;
-pub(crate) mod writes;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

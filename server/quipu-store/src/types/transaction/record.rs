@@ -62,7 +62,7 @@ impl IdKind {
         }
     }
 
-    pub(super) fn fingerprint(&self) -> CountFingerprint {
+    pub(crate) fn fingerprint(&self) -> CountFingerprint {
         match self {
             Self::CheckedCount(fingerprint) => *fingerprint,
             Self::Count | Self::Decision(_) => CountFingerprint::default(),

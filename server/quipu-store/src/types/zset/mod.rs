@@ -2,13 +2,10 @@
 //! counter on top of it, like the value of a [hash field](super::hash).
 //!
 //! - `table.rs`: the members of a large sorted set, and their order.
-//! - `writes.rs`, `commands/`: `ZADD`, ranges, unions and geospatial commands.
 
 #![expect(clippy::float_cmp, reason = "scores are compared exactly")]
 
-pub(crate) mod commands;
 mod table;
-pub(crate) mod writes;
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
