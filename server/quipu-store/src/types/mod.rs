@@ -68,6 +68,7 @@ use change::FieldSum;
 pub(crate) use change::{Change, FreedIncrements, Home, ModeChoice, SeenSum, SeenSums, Target};
 pub(crate) use counter::few_ids::CounterWithIds;
 pub(crate) use counter::ids::Ids;
+pub(crate) use counter::merge::Increments;
 pub(crate) use counter::source::SourceMarks;
 pub(crate) use hash::{FieldTimes, Fields};
 pub(crate) use hll::Hll;
@@ -77,7 +78,7 @@ pub(crate) use set::Members;
 pub(crate) use state::Generations;
 pub(crate) use stream::{Stream, StreamEntry};
 pub(crate) use string::{
-    Bits, EditLog, Increments, PackedCounter, PlainString, Scalar, Text, Visible, WrittenCounter,
+    Bits, EditLog, PackedCounter, PlainString, Scalar, Text, Visible, WrittenCounter,
 };
 #[cfg(test)]
 pub(crate) use tests::Notes;

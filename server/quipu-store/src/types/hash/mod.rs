@@ -19,9 +19,10 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::change::{Change, FieldSum, SeenSum};
+use super::counter::merge::Increments;
 use super::scalar_map::{MapEntry, ScalarMap};
 use super::string::expiry::{mark_of, open_increments, update_annotations};
-use super::string::{Increments, Scalar, packed};
+use super::string::{Scalar, packed};
 use super::{ApplyContext, NoChange, Part};
 use crate::causal::{Author, Dot, History, Incarnation, NEVER, real_expiry};
 use crate::collections::{Block, Cells, CollectionTable, Container, Either, MAX_PACKED_ENTRIES};

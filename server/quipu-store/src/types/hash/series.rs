@@ -13,8 +13,9 @@ use crate::causal::{Dot, History, Incarnation};
 use crate::collections::grid::{MAX_ROWS, PackedGrid, Record, Records, Track};
 use crate::collections::{Block, Packed};
 use crate::number::{Number, parse_integer};
+use crate::types::counter::merge::Increments;
 use crate::types::counter::partial_sum::{PackedSum, PartialSum};
-use crate::types::string::{Increments, PartialSums, Scalar, Visible};
+use crate::types::string::{PartialSums, Scalar, Visible};
 
 /// The names of buckets: times in milliseconds, from 1973 to 5138.
 const TIMESTAMPS: Range<i64> = 100_000_000_000..100_000_000_000_000;

@@ -2,8 +2,9 @@
 //!
 //! A sum is *continued* if the author of a removal had seen some of its increments, but not the last one.
 
-use super::{Increments, Scalar};
+use super::Scalar;
 use crate::causal::Author;
+use crate::types::counter::merge::Increments;
 
 impl Increments {
     /// Returns true if the sum is continued, and the increments that the author had seen are not all removed yet.

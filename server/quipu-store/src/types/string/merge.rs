@@ -1,12 +1,13 @@
 //! Splitting and combining strings and counters: at an expiry, and when two snapshots are merged.
 //!
-//! A *sum* is an [`Increments`]: consecutive increments of one incarnation. An *annotation* is an entry among the
+//! A *sum* is an [`Increments`](crate::types::Increments): consecutive increments of one incarnation. An *annotation* is an entry among the
 //! writes of a hash field that describes its expiry, and is not a value.
 
 use super::expiry::{annotation_of, merged_annotations};
-use super::{Folded, Increments, More, Scalar, is_replaced, sort};
-use crate::causal::{Dot, Known, Sides};
-use crate::types::{is_behind, overlap};
+use super::{More, Scalar, is_replaced};
+use crate::causal::{Dot, Sides};
+use crate::types::counter::merge::{Folded, sort};
+use crate::types::is_behind;
 
 impl Scalar {
     /// Merges this scalar with the one that another store has in its place.
@@ -174,44 +175,5 @@ impl Scalar {
         scalar.tidy();
         scalar.drop_replaced();
         scalar
-    }
-}
-
-impl Increments {
-    /// Returns the rest of this sum after the removals of another store, or `None` if all of it is removed.
-    /// `other` is that store's scalar, and `known` its changes, which must not include newer increments of the sum.
-    ///
-    /// A scalar keeps no trace of a fully removed sum. If the sum has grown concurrently, all of it therefore stays
-    /// until the store applies its tombstone, and [`Sides::has_revived`] is set.
-    fn merged(&self, other: &Scalar, known: &Known, sides: &Sides) -> Option<Self> {
-        let overlaps = |same: &&Self| overlap((self.first, self.last), (same.first, same.last));
-        let Some(same) = other.increments().iter().find(overlaps) else {
-            let removed = known.of(self.last.incarnation());
-            if self.first <= removed && self.removed.0 == 0 && !known.has(self.last) {
-                sides.has_revived.set(true);
-                sides.revived_sums.borrow_mut().push(self.last);
-            }
-            return (!known.has(self.last)).then(|| self.clone());
-        };
-
-        let removed = if same.removed.0 > self.removed.0 {
-            &same.removed
-        } else {
-            &self.removed
-        };
-        let merged = Self {
-            removed: removed.clone(),
-            ..self.clone()
-        };
-        merged.is_alive().then_some(merged)
-    }
-}
-
-impl Folded {
-    /// Returns true unless the other store has removed the latest increment of this sum, or folded it again.
-    fn survives(&self, other: &Scalar, known: &Known) -> bool {
-        !known.has(self.last)
-            || other.folded().iter().any(|same| same.last == self.last)
-            || other.sum_with(self.last).is_some()
     }
 }

@@ -9,17 +9,7 @@
 //! value 10          DEL here, INCR there                1: the DEL removed the ten it had seen
 //! ```
 //!
-//! *Increments.* Each incarnation adds to an *entry*, or *sum*: the total of its increments since the entry began. A
-//! write or a removal clears a prefix of each entry, which is everything that its author had seen, and records
-//! the sum of the prefix. Of two concurrent prefixes the longer one counts, so nothing is subtracted twice.
-//! An entry that is removed entirely is dropped. If a concurrent increment arrives later, its amount
-//! shows which part of the sum was removed. An incarnation can have older entries too: see `Increments::is_closed`.
-//!
-//! *Ended incarnations.* Each start of a site is a new incarnation. The site therefore *folds* the entries of
-//! its earlier incarnations into one sum, once all members have them. A write or a removal clears the sum if
-//! its author had seen the latest of these increments, because that one had seen all others. Otherwise the
-//! sum stays, even if the author had seen some of the increments. That can only happen to sites which
-//! were not members, or had lost data.
+//! The [counter's merge rule](super::counter::merge) says how increments are added, removed and folded.
 //!
 //! *Edits.* Since format 7, `APPEND`, `SETRANGE` and `BITFIELD` replace nothing. They lie on top of the written
 //! value, under the increments, and all of them apply.
@@ -57,9 +47,10 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::change::{Change, SeenSum, known_sums, own_sums};
-use super::counter::partial_sum::{PackedSum, PartialSum};
+use super::counter::merge::{Folded, Increments, sort};
+use super::counter::partial_sum::PackedSum;
 use super::expiries::RANKED;
-use crate::causal::{Author, Dot, History, Incarnation};
+use crate::causal::{Author, Dot, History};
 use crate::collections::{cache, memory};
 use crate::number::Number;
 pub(crate) use bits::{Bits, Digit, Text, record_latest};
@@ -78,18 +69,18 @@ const PART_SIZE: usize = 32;
 pub(crate) struct Scalar {
     /// One of the written values, not necessarily the winner. Any others are in `more`.
     write: Option<ScalarWrite>,
-    more: Option<Box<More>>,
+    pub(super) more: Option<Box<More>>,
 }
 
 /// The rest of a [`Scalar`]. It is boxed, because a plain string needs none of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct More {
+pub(super) struct More {
     /// The further written values, and the [annotations](expiry) of a hash field.
     writes: Vec<ScalarWrite>,
     /// The entries, sorted by incarnation and then by age.
     #[serde(deserialize_with = "super::small_vec")]
-    increments: SmallVec<[Increments; 1]>,
-    folded: Vec<Folded>,
+    pub(super) increments: SmallVec<[Increments; 1]>,
+    pub(super) folded: Vec<Folded>,
     /// Bits that `SETBIT` has changed. Snapshots contain them separately.
     #[serde(skip)]
     bits: Option<Box<Bits>>,
@@ -98,88 +89,8 @@ struct More {
     edits: Option<Box<EditLog>>,
 }
 
-/// The folded sum of the increments of several ended incarnations of one site.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Folded {
-    /// The latest of these increments.
-    last: Dot,
-    total: Number,
-}
-
-/// One entry of a counter: consecutive increments of one incarnation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Increments {
-    /// The change number of the entry's first increment.
-    pub(crate) first: u64,
-    /// The last increment.
-    pub(crate) last: Dot,
-    /// The sum of all increments of the entry.
-    pub(crate) total: Number,
-    /// The removed prefix: the last change number that it covers (0 if there is none), and its sum.
-    removed: (u64, Number),
-}
-
 /// The compact encoding of a counter: one sum for each incarnation, and the folded sums.
 pub(crate) type PartialSums = SmallVec<[PackedSum; 4]>;
-
-impl From<PartialSum> for Increments {
-    fn from(PartialSum { first, last, total }: PartialSum) -> Self {
-        Self::new(first, last, Number::from(total))
-    }
-}
-
-impl Increments {
-    /// Returns the entry as a partial sum, if its total is an integer. The removed prefix is ignored.
-    pub(super) fn partial(&self) -> Option<PartialSum> {
-        Some(PartialSum {
-            first: self.first,
-            last: self.last,
-            total: self.total.as_integer()?,
-        })
-    }
-
-    const fn new(first: u64, last: Dot, total: Number) -> Self {
-        Self {
-            first,
-            last,
-            total,
-            removed: (0, Number::ZERO),
-        }
-    }
-
-    /// Applies an increment like [`Scalar::increment`], in a counter without marks. Returns `None` and changes nothing
-    /// unless it continues this entry.
-    pub(crate) fn extend(&mut self, dot: Dot, total: &Number, by: &Number) -> Option<()> {
-        let continues = self.last == dot || self.last < dot && !self.is_closed(total, by, 0);
-        continues.then(|| (self.last, self.total) = (dot, total.clone()))
-    }
-
-    /// Assigns a dot to the entry's pending increments, and returns its sum.
-    fn assign(&mut self, dot: Dot) -> Number {
-        self.last = dot;
-        self.first = self.first.min(dot.number());
-        self.total.clone()
-    }
-
-    /// Returns true if some increment is not removed.
-    const fn is_alive(&self) -> bool {
-        self.last.number() > self.removed.0
-    }
-
-    /// Returns true if the incarnation's next increment starts a new entry instead of adding to this one.
-    ///
-    /// That is so if this entry is older than `mark`, the change number of the incarnation's latest mark (0 if it has
-    /// none). It is also so if the increment's new `total` equals its amount `by`: the author has begun again from 0,
-    /// while other sites may still need the older increments.
-    fn is_closed(&self, total: &Number, by: &Number, mark: u64) -> bool {
-        self.last.number() < mark || total == by && self.total != Number::ZERO
-    }
-
-    /// Returns the sum of the increments that are not removed.
-    fn remaining(&self) -> Number {
-        self.total.minus(&self.removed.1)
-    }
-}
 
 impl Scalar {
     pub(crate) const fn of_write(write: ScalarWrite) -> Self {
@@ -295,11 +206,6 @@ impl Scalar {
         let sums = memory::of_small_vec(&more.increments) + memory::of_vec(&more.folded);
         let changes = self.bits().map_or(0, Bits::memory) + self.edits().map_or(0, EditLog::memory);
         values + size_of::<More>() + memory::of_vec(&more.writes) + sums + changes
-    }
-
-    /// Returns true if there are increments of a counter, folded or not.
-    pub(crate) fn has_sums(&self) -> bool {
-        !self.increments().is_empty() || !self.folded().is_empty()
     }
 
     /// Replaces everything that the author had seen with a value. `at` is the [time](ScalarWrite::at) of the
@@ -474,162 +380,6 @@ impl Scalar {
         self.drop_replaced();
     }
 
-    /// Applies a [`Change::Fold`]: replaces the sums in `seen`, and the earlier folded sums of the author's site,
-    /// by one with the value `total`. `last` is the latest of their increments. If that increment has been
-    /// removed meanwhile, the new sum is not added.
-    pub(crate) fn fold(
-        &mut self,
-        author: &Author<'_>,
-        last: Dot,
-        mut total: Number,
-        seen: &[SeenSum],
-        history: &History,
-    ) {
-        let is_of_site =
-            |dot: Dot| history.are_of_one_site(dot.incarnation(), author.dot.incarnation());
-        let more = self.more.get_or_insert_default();
-
-        let same = more.folded.iter().find(|folded| folded.last == last);
-        let mut increments = more
-            .increments
-            .iter()
-            .filter(|sum| sum.last.incarnation() == last.incarnation());
-        let is_alive = same.is_some() || increments.any(|sum| sum.removed.0 < last.number());
-        if let Some(same) = same {
-            // Two copies of the site have folded the same increments. All sites must choose the same sum.
-            total = total.min(same.total.clone());
-        }
-
-        more.remove(author, seen);
-        more.folded
-            .retain(|folded| !(author.has_seen(folded.last) && is_of_site(folded.last)));
-        if is_alive {
-            more.folded.push(Folded { last, total });
-        }
-        self.tidy();
-    }
-
-    /// Applies the increment `dot` to its incarnation's entry. `by` is the amount, and `total` the entry's new sum.
-    ///
-    /// Does nothing if the entry already has a later increment. Starts a new entry if there is none, or if it is
-    /// [closed](Increments::is_closed).
-    pub(crate) fn increment(&mut self, dot: Dot, total: Number, by: &Number, mark: u64) {
-        let increments = &mut self.more.get_or_insert_default().increments;
-        let latest = increments
-            .iter_mut()
-            .rfind(|sum| sum.last.incarnation() == dot.incarnation());
-        match latest {
-            Some(entry) if entry.last.number() > dot.number() => {}
-            Some(entry) if entry.last == dot || !entry.is_closed(&total, by, mark) => {
-                entry.last = dot;
-                entry.total = total;
-            }
-            _ => {
-                let mut entry = Increments::new(dot.number(), dot, total);
-                if entry.total != *by {
-                    // All earlier increments were removed.
-                    entry.removed = (dot.number() - 1, entry.total.minus(by));
-                }
-                increments.push(entry);
-                sort(increments);
-            }
-        }
-    }
-
-    /// Assigns `dot` to the [pending](Dot::PENDING) increments of its incarnation, when their frame is sealed.
-    /// Returns the sum of their entry, or `None` if no increment is pending.
-    pub(crate) fn number_increments(&mut self, dot: Dot) -> Option<Number> {
-        let increments = &mut self.more.as_mut()?.increments;
-        let pending = Dot::new(dot.incarnation(), Dot::PENDING);
-        let entry = increments.iter_mut().find(|sum| sum.last == pending)?;
-        Some(entry.assign(dot))
-    }
-
-    /// Returns the latest entry of an incarnation.
-    pub(crate) fn increments_of(&self, incarnation: Incarnation) -> Option<&Increments> {
-        self.entries_of(incarnation).next_back()
-    }
-
-    /// Returns the sums that a removal by `incarnation` lists as seen: the entries of all other incarnations,
-    /// in reverse order.
-    pub(crate) fn seen_sums(&self, incarnation: Incarnation) -> impl Iterator<Item = SeenSum> + '_ {
-        let others = self
-            .increments()
-            .iter()
-            .rev()
-            .filter(move |sum| sum.last.incarnation() != incarnation);
-        others.map(|sum| SeenSum {
-            incarnation: sum.last.incarnation(),
-            total: sum.total.clone(),
-        })
-    }
-
-    /// Calls `visit` with the last increment and the total of each incarnation's latest entry.
-    pub(crate) fn visit_latest_sums(&self, mut visit: impl FnMut(Dot, &Number)) {
-        let by_incarnation = self
-            .increments()
-            .chunk_by(|one, next| one.last.incarnation() == next.last.incarnation());
-        for sum in by_incarnation.filter_map(<[_]>::last) {
-            visit(sum.last, &sum.total);
-        }
-    }
-
-    /// Returns the last increment and the remaining sum of each entry and of each folded sum.
-    pub(crate) fn parts(&self) -> impl Iterator<Item = (Dot, Number)> + '_ {
-        let folded = self
-            .folded()
-            .iter()
-            .map(|folded| (folded.last, folded.total.clone()));
-        self.increments()
-            .iter()
-            .map(|sum| (sum.last, sum.remaining()))
-            .chain(folded)
-    }
-
-    /// Returns the first change number of the entry that contains the increment `dot`, which identifies the entry.
-    /// Returns `None` if the increment is removed or folded.
-    pub(crate) fn sum_with(&self, dot: Dot) -> Option<u64> {
-        let contains = |sum: &&Increments| {
-            (sum.first..=sum.last.number()).contains(&dot.number()) && sum.removed.0 < dot.number()
-        };
-        self.entries_of(dot.incarnation())
-            .find(contains)
-            .map(|sum| sum.first)
-    }
-
-    /// Returns true if some increment is not folded.
-    pub(crate) fn has_increments(&self) -> bool {
-        !self.increments().is_empty()
-    }
-
-    /// Panics unless each entry has an increment left, and the entries of each incarnation are adjacent and in order.
-    pub(crate) fn assert_sums(&self) {
-        let sums = self.increments();
-        assert!(
-            sums.iter().all(Increments::is_alive),
-            "a removed sum is kept: {sums:?}"
-        );
-        assert!(
-            sums.is_sorted_by_key(|sum| (sum.last.incarnation(), sum.first)),
-            "a removal would list another sum than the latest: {sums:?}"
-        );
-    }
-
-    fn increments(&self) -> &[Increments] {
-        self.more.as_ref().map_or(&[], |more| &more.increments)
-    }
-
-    /// Returns the entries of one incarnation, the oldest first.
-    fn entries_of(&self, incarnation: Incarnation) -> impl DoubleEndedIterator<Item = &Increments> {
-        self.increments()
-            .iter()
-            .filter(move |sum| sum.last.incarnation() == incarnation)
-    }
-
-    fn folded(&self) -> &[Folded] {
-        self.more.as_ref().map_or(&[], |more| &more.folded)
-    }
-
     /// Returns all writes, including missing values and the annotations of a hash field.
     fn writes(&self) -> impl Iterator<Item = &ScalarWrite> {
         self.write
@@ -737,7 +487,7 @@ impl Scalar {
     }
 
     /// Frees the bits, the edit log and `more` if they have become empty.
-    fn tidy(&mut self) {
+    pub(super) fn tidy(&mut self) {
         let Some(More {
             writes,
             increments,
@@ -905,34 +655,6 @@ impl Scalar {
             edits.rename(name);
         }
     }
-
-    /// Removes an incarnation's increments up to the change number `last`. `total` is their sum.
-    pub(crate) fn remove_increments(
-        &mut self,
-        incarnation: Incarnation,
-        last: u64,
-        total: &Number,
-    ) {
-        if let Some(more) = &mut self.more {
-            more.remove_prefix(incarnation, last, total);
-            more.increments.retain(|sum| sum.is_alive());
-            self.tidy();
-        }
-    }
-
-    /// Returns the last increment and the total of the entries whose last increment passes `test`. The entries of
-    /// the incarnation `me` are left out.
-    pub(crate) fn increments_with(
-        &self,
-        me: Incarnation,
-        test: impl Fn(Dot) -> bool,
-    ) -> impl Iterator<Item = (Dot, Number)> {
-        let others = self
-            .increments()
-            .iter()
-            .filter(move |sum| sum.last.incarnation() != me && test(sum.last));
-        others.map(|sum| (sum.last, sum.total.clone()))
-    }
 }
 
 /// Returns true if the value is kept only until the missing result of a patch arrives.
@@ -945,28 +667,6 @@ fn is_replaced(write: &ScalarWrite) -> bool {
 #[inline]
 pub(crate) fn is_seen(author: &Author<'_>, dot: Dot) -> bool {
     author.has_seen(dot) && !(dot.incarnation() == author.dot.incarnation() && dot > author.dot)
-}
-
-impl More {
-    /// Removes the increments that the author had seen, and drops what is removed entirely.
-    fn remove(&mut self, author: &Author<'_>, seen: &[SeenSum]) {
-        for sum in seen {
-            self.remove_prefix(sum.incarnation, author.seen_of(sum.incarnation), &sum.total);
-        }
-        self.increments.retain(|sum| sum.is_alive());
-    }
-
-    /// Marks an incarnation's increments up to the change number `until` as removed, unless a longer prefix
-    /// already is. `total` is their sum.
-    fn remove_prefix(&mut self, incarnation: Incarnation, until: u64, total: &Number) {
-        let entries = self
-            .increments
-            .iter_mut()
-            .filter(|sum| sum.last.incarnation() == incarnation);
-        for entry in entries.filter(|entry| entry.first <= until && entry.removed.0 < until) {
-            entry.removed = (until, total.clone());
-        }
-    }
 }
 
 /// The content of a scalar, as a reader sees it.
@@ -1017,9 +717,4 @@ impl<'a> Visible<'a> {
             Self::Sum(number) => Some(number.clone()),
         }
     }
-}
-
-/// Sorts the entries by incarnation, and those of one incarnation by age.
-fn sort(increments: &mut [Increments]) {
-    increments.sort_by_key(|sum| (sum.last.incarnation(), sum.first));
 }

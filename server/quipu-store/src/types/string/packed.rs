@@ -23,11 +23,12 @@ use serde_bytes::Bytes;
 
 use super::expiry::{annotation_of, timing};
 use super::value::{ScalarWrite, Value, ValueState};
-use super::{Folded, Increments, More, Scalar, Visible, is_seen};
+use super::{More, Scalar, Visible, is_seen};
 use crate::causal::{Author, Dot, HELD, Incarnation, NEVER};
 use crate::collections::block::take_incarnation;
 use crate::collections::{Block, BlockEntry, MAX_PACKED_BYTES, MAX_PACKED_ENTRIES, Origin, Packed};
 use crate::number::Number;
+use crate::types::counter::merge::{Folded, Increments};
 use crate::varint::{take, unzigzag, write, zigzag};
 
 // The flags in the low bits of an encoded sum's header. The other bits hold the distance from its first

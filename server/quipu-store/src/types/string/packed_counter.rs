@@ -12,11 +12,12 @@
 use std::ops::Range;
 
 use super::value::{ScalarWrite, Value};
-use super::{Folded, Increments, More, Scalar, Visible};
+use super::{More, Scalar, Visible};
 use crate::causal::{Dot, Incarnation};
 use crate::collections::block::take_incarnation;
 use crate::collections::cache;
 use crate::number::Number;
+use crate::types::counter::merge::{Folded, Increments};
 use crate::varint::{take, write};
 
 /// Maximum length of the written value.

@@ -18,8 +18,9 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::change::{FieldSum, SeenSum};
+use super::counter::merge::Increments;
 use super::scalar_map::{MapEntry, ScalarMap};
-use super::string::{Increments, Scalar, packed};
+use super::string::{Scalar, packed};
 use super::{ApplyContext, Few, Older, Part};
 use crate::causal::{Author, Dot, History, Incarnation};
 use crate::collections::{Block, Container, Either, MAX_PACKED_ENTRIES};

@@ -14,9 +14,10 @@ use crate::collections::name::Name;
 use crate::collections::order::{Order, Scores};
 use crate::collections::{OVERHEAD, Slab, Table, memory};
 use crate::number::Number;
+use crate::types::counter::merge::Increments;
 use crate::types::counter::partial_sum::{PackedSum, PartialSum};
 use crate::types::scalar_map::{CELLS_AHEAD, MapEntry, ScalarTable, SumAuthors};
-use crate::types::string::{Increments, PackedCounter, Rule, Scalar, Written, is_seen};
+use crate::types::string::{PackedCounter, Rule, Scalar, Written, is_seen};
 
 /// The number of members that fill about half a megabyte, the size of a small L2 cache.
 const MAX_CACHED: usize = 10_000;

@@ -20,9 +20,9 @@ use crate::keyspace::Content;
 use crate::number::Number;
 use crate::store::Store;
 use crate::store::flush::seen_at;
+use crate::types::counter::merge::Increments;
 use crate::types::packed_sums::{PackedSumsWriter, pieces};
 use crate::types::removed_sum::{OwnedPlace, Place, RemovedSum};
-use crate::types::string::Increments;
 use crate::types::zset::ScoreChange;
 use crate::types::{AnyChange, Change, Fields, SortedSet};
 

@@ -19,8 +19,9 @@ mod change;
 mod untimed;
 
 use super::value::{ScalarWrite, Value, ValueState};
-use super::{Increments, Scalar, Visible};
+use super::{Scalar, Visible};
 use crate::causal::{Dot, History, Incarnation, NEVER, Sides, interval};
+use crate::types::counter::merge::Increments;
 use crate::types::expiries::{Expiries, Expiry};
 use crate::varint::{take, write};
 pub(crate) use change::FieldChange;
