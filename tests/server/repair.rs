@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 
 use quipu_testkit::{Run, Site, quipu_command, temp_dir, wait_for};
 
+use crate::backups::expect_exit;
 use crate::settings::startup_error;
 
 /// Overwrites the last byte of a key's name in the newest WAL segment.
@@ -216,8 +217,9 @@ fn a_bad_sector_in_a_snapshot_loses_only_its_records_and_lists_their_keys() {
     }
 }
 
-/// Copies the directory of a stopped site, and starts the copy under a name and with options.
-pub(crate) fn start_copy(original: &Site, name: &str, options: &str) -> Site {
+/// Copies the directory of a stopped site, and starts the copy under a name. Unless `restore` is empty, a
+/// `quipu restore` with these options runs first.
+pub(crate) fn start_copy(original: &Site, name: &str, restore: &str) -> Site {
     let mut copy = Site::start(name, "");
     copy.kill();
 
@@ -229,7 +231,9 @@ pub(crate) fn start_copy(original: &Site, name: &str, options: &str) -> Site {
         fs::copy(from.join(&file), to.join(&file)).unwrap();
     }
 
-    options.clone_into(&mut copy.options);
+    if !restore.is_empty() {
+        expect_exit(&copy, &format!("restore --data data {restore}"), 0);
+    }
     copy.restart();
     copy
 }
@@ -245,13 +249,13 @@ pub(crate) fn members(site: &Site) -> String {
 }
 
 #[test]
-fn a_backup_that_is_opened_alone_does_not_affect_the_running_sites() {
+fn a_backup_as_a_new_cluster_does_not_affect_the_running_sites() {
     let paris = Site::start("paris", "");
     paris.client().call("SET k old");
     let mut tokyo = Site::join("tokyo", &paris);
 
     tokyo.stop();
-    let mut backup = start_copy(&tokyo, "tokyo", "--alone");
+    let mut backup = start_copy(&tokyo, "tokyo", "--new-cluster");
     tokyo.restart();
 
     backup.client().expect(&[("SET k changed", "+OK")]);
@@ -263,7 +267,6 @@ fn a_backup_that_is_opened_alone_does_not_affect_the_running_sites() {
     ]);
     assert_eq!(backup.client().call("GET l"), "$-1");
 
-    // The flag changes nothing more at the next start.
     backup.stop();
     backup.restart();
     backup.client().expect(&[("GET k", "\"changed\"")]);
@@ -271,11 +274,11 @@ fn a_backup_that_is_opened_alone_does_not_affect_the_running_sites() {
 
 #[test]
 #[ignore = "slow: starts many processes"]
-fn a_backup_that_is_opened_alone_with_a_peer_is_told_that_the_clusters_differ() {
+fn a_backup_as_a_new_cluster_with_a_peer_is_told_that_the_clusters_differ() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
     tokyo.stop();
-    let mut backup = start_copy(&tokyo, "tokyo", "--alone");
+    let mut backup = start_copy(&tokyo, "tokyo", "--new-cluster");
     tokyo.restart();
     tokyo.until_reported("link to paris: in sync");
     let witness = Site::start(
@@ -287,7 +290,7 @@ fn a_backup_that_is_opened_alone_with_a_peer_is_told_that_the_clusters_differ() 
     // One peer has the backup's name, and the others are linked to a site with that name.
     for peer in [&tokyo, &paris, &witness] {
         backup.stop();
-        backup.options = format!("--alone --peer 127.0.0.1:{}", peer.port);
+        backup.options = format!("--peer 127.0.0.1:{}", peer.port);
         backup.restart();
         for site in [&backup, peer] {
             site.until_reported("the sites belong to different clusters");
@@ -296,7 +299,7 @@ fn a_backup_that_is_opened_alone_with_a_peer_is_told_that_the_clusters_differ() 
 }
 
 #[test]
-fn a_site_that_was_opened_alone_does_not_depend_on_the_log_of_its_old_cluster() {
+fn a_new_cluster_does_not_depend_on_the_log_of_the_old_one() {
     let mut paris = Site::start("paris", "");
     let _tokyo = Site::join("tokyo", &paris);
     paris
@@ -305,7 +308,7 @@ fn a_site_that_was_opened_alone_does_not_depend_on_the_log_of_its_old_cluster() 
 
     paris.stop();
     assert!(!paris.files().any(|name| name.starts_with("copy-")));
-    let backup = start_copy(&paris, "paris", "--alone");
+    let backup = start_copy(&paris, "paris", "--new-cluster");
     wait_for("a copy", || {
         backup.files().find(|name| name.starts_with("copy-0"))
     });
@@ -324,8 +327,8 @@ fn a_directory_under_another_name_replaces_its_site_or_runs_beside_it() {
 
     for (options, all) in [
         ("", "paris tokyo rome"),
-        ("--beside", "paris tokyo rome"),
-        ("--rename", "paris rome"),
+        ("--new-site rome", "paris tokyo rome"),
+        ("--rename rome", "paris rome"),
     ] {
         let rome = start_copy(&tokyo, "rome", options);
         paris

@@ -204,8 +204,9 @@ fn a_copy_that_ran_beside_its_original_never_takes_over_its_units() {
     site.client().expect(&[("QUIPU.STOCK ADD tickets 5", ":5")]);
     replace_by_a_copy(&mut site);
 
-    for options in ["--beside", "--moved"] {
-        options.clone_into(&mut site.options);
+    for options in ["--new-site lima", "--moved"] {
+        crate::backups::expect_exit(&site, &format!("restore --data data {options}"), 0);
+        "lima".clone_into(&mut site.name);
         site.restart();
         site.client()
             .expect(&[("QUIPU.STOCK TAKE tickets 1", "-SOLDOUT 0 left")]);
@@ -239,7 +240,7 @@ fn a_site_has_its_stock_at_once_after_a_kill_and_a_copy_of_its_directory_has_non
 
     paris.kill();
     // With `--moved`, the operator promises that the original is never used again.
-    "--moved".clone_into(&mut paris.options);
+    crate::backups::expect_exit(&paris, "restore --data data --moved", 0);
     paris.restart();
     paris
         .client()

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { cpSync, rmSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { after, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Cart, Text } from "quipu-crdt";
@@ -278,7 +278,7 @@ function backUp(site) {
   return async () => {
     await site.kill();
     rmSync(data, { recursive: true });
-    cpSync(backup, data, { recursive: true });
-    await site.start("--alone");
+    execFileSync(site.process.spawnfile, ["restore", backup, "--data", data, "--new-cluster"], { stdio: "pipe" });
+    await site.start();
   };
 }

@@ -8,8 +8,6 @@ use std::{fmt, io};
 
 use quipu_site::data_dir::OpenError;
 
-use crate::shell::shell_quote;
-
 /// Maximum number of keys that the message about unsaved changes names.
 const MAX_NAMED_KEYS: usize = 10;
 
@@ -34,8 +32,6 @@ pub enum StartError {
     Layout(Box<dyn Error + Send + Sync>),
     /// The server of this directory has given all its ranges away.
     Drained(PathBuf),
-    /// `--alone` may be left over from an earlier start of the directory.
-    Alone(PathBuf),
     /// The server cannot listen on an address.
     Listen(SocketAddr, io::Error),
     /// Other machines can reach the client address, and the password or the cluster's secret is missing.
@@ -111,12 +107,6 @@ impl fmt::Display for StartError {
                 f,
                 "this server was drained, and has no range: to add it to the cluster again, delete `{}`",
                 path.display()
-            ),
-            Self::Alone(path) => write!(
-                f,
-                "--alone may be left over from an earlier start, and would start a second cluster: remove it; to leave \
-                 the cluster, first run `quipu restore --new-cluster --data {}`",
-                shell_quote(path.display())
             ),
             Self::Listen(address, error) => write!(f, "cannot listen on {address}: {error}"),
             Self::Open => f.write_str(

@@ -99,7 +99,7 @@ pub use config::network::{
 };
 pub use config::service::{LogFormat, ServiceConfig};
 pub use config::url::{Location, ParseUrlError, ServerUrl};
-pub use config::{Config, DEFAULT_PORT, Fsync, ParseFsyncError, PreviousSite, SettingsFile, size};
+pub use config::{Config, DEFAULT_PORT, Fsync, ParseFsyncError, SettingsFile, size};
 pub use error::StartError;
 pub use http::{Claims, serve_router};
 pub use lifecycle::ownership::start::{check_layout, plan_ranges};

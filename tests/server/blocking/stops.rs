@@ -187,7 +187,7 @@ fn a_copy_of_a_directory_does_not_return_the_jobs_of_its_original() {
     assert_eq!(tokyo.stop(), Some(0));
     proxy.heal();
 
-    let mut rome = start_copy(&tokyo, "rome", "--beside");
+    let mut rome = start_copy(&tokyo, "rome", "--new-site rome");
     rome.client().until("LPOP none", |reply| reply == "$-1");
     assert_eq!(rome.stop(), Some(0));
     producer.expect(&[("LLEN jobs", ":1")]);

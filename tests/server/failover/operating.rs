@@ -367,7 +367,9 @@ fn a_backup_starts_as_a_new_cluster_with_a_fixed_home() {
         "{output}"
     );
 
-    let alone = Site::start_in(dir, "tokyo", "--alone");
+    let (code, output) = run_quipu(&dir, "restore --data data --new-cluster");
+    assert_eq!(code, Some(0), "{output}");
+    let alone = Site::start_in(dir, "tokyo", "");
     assert_eq!(
         retry_while_loading(&mut alone.client(), "LPOP jobs"),
         "\"1\""

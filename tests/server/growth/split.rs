@@ -182,10 +182,7 @@ fn sites_are_split_only_together_and_catch_up_first() {
                 "bob may have writes",
             );
             (
-                format!(
-                    "--ranges 2 --catch-up --data {}/data",
-                    bob.dir.path().display()
-                ),
+                format!("--ranges 2 --data {}/data", bob.dir.path().display()),
                 &sites[..1],
             )
         } else {

@@ -128,7 +128,7 @@ fn fencing_tokens_keep_growing_in_a_cluster_that_is_restored_alone() {
 
     paris.kill();
     restore_backup(&paris);
-    "--alone".clone_into(&mut paris.options);
+    assert!(quipu(&paris, "restore --data data --new-cluster").0);
     paris.restart();
     assert!(lock(&paris) > before);
 }

@@ -400,7 +400,7 @@ fn a_backup_is_a_consistent_snapshot() {
     site.stop();
     fs::rename(&data, site.dir.path().join("flushed")).unwrap();
     fs::rename(&backup, &data).unwrap();
-    site.options = "--alone".to_owned();
+    crate::backups::expect_exit(&site, "restore --data data --new-cluster", 0);
     site.restart();
 
     let mut client = site.client();

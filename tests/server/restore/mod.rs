@@ -1,4 +1,4 @@
-//! `quipu restore`, and flags for one start that stay in the command line.
+//! `quipu restore`.
 
 #[cfg(target_os = "linux")]
 mod disk_space;
@@ -13,11 +13,10 @@ use quipu_testkit::{Site, free_port, temp_dir};
 use crate::backups::expect_exit;
 use crate::readiness::until_probe;
 use crate::repair::members;
-use crate::settings::startup_error;
 
 /// Starts paris and tokyo with the key `k`, and backs paris up into `saved`.
-fn backed_up_pair(options: &str) -> (Site, Site) {
-    let paris = Site::start("paris", options);
+fn backed_up_pair() -> (Site, Site) {
+    let paris = Site::start("paris", "");
     paris.client().expect(&[("SET k old", "+OK")]);
     let tokyo = Site::join("tokyo", &paris);
     tokyo.until_member();
@@ -67,7 +66,7 @@ fn restore_by_hand(site: &mut Site) {
 #[test]
 #[ignore = "slow: starts many processes"]
 fn a_new_cluster_has_the_old_data_and_higher_fencing_tokens() {
-    let (paris, _tokyo) = backed_up_pair("");
+    let (paris, _tokyo) = backed_up_pair();
     let lock = |site: &Site| {
         let mut client = site.client();
         client.until("SET lock me NX", |reply| reply == "+OK");
@@ -97,7 +96,7 @@ fn a_new_cluster_has_the_old_data_and_higher_fencing_tokens() {
 
 #[test]
 fn a_new_site_joins_beside_the_original() {
-    let (paris, tokyo) = backed_up_pair("");
+    let (paris, tokyo) = backed_up_pair();
     paris.client().expect(&[("SET k new", "+OK")]);
     let rome = start_restored(&paris, "rome", "--new-site rome");
 
@@ -110,7 +109,7 @@ fn a_new_site_joins_beside_the_original() {
 
 #[test]
 fn a_renamed_site_replaces_its_old_name_and_keeps_its_home_and_stock() {
-    let (mut paris, tokyo) = backed_up_pair("");
+    let (mut paris, tokyo) = backed_up_pair();
     paris
         .client()
         .expect(&[("QUIPU.STOCK ADD tickets 5", ":5")]);
@@ -138,11 +137,9 @@ fn only_a_moved_directory_keeps_its_stock() {
     paris.stop();
     expect_exit(&paris, "backup saved --data data", 0);
 
-    // The second start has a leftover flag.
-    for (restore, serve, reply) in [("--moved", "", ":4"), ("", "--moved", "-SOLDOUT 0 left")] {
+    for (restore, reply) in [("--moved", ":4"), ("", "-SOLDOUT 0 left")] {
         lose_disk(&mut paris);
         expect_exit(&paris, &format!("restore saved --data data {restore}"), 0);
-        serve.clone_into(&mut paris.options);
         paris.restart();
         paris
             .client()
@@ -176,7 +173,7 @@ fn the_replaced_data_can_stay_on_the_disk_of_a_restore() {
 #[test]
 #[ignore = "slow: starts many processes"]
 fn a_refused_restore_names_its_cause_and_leaves_nothing() {
-    let (paris, _tokyo) = backed_up_pair("");
+    let (paris, _tokyo) = backed_up_pair();
     for (arguments, cause) in [
         ("saved --data data", "not empty"),
         ("--data data --new-cluster", "another server uses"),
@@ -203,7 +200,7 @@ fn a_refused_restore_names_its_cause_and_leaves_nothing() {
 
 #[test]
 #[ignore = "slow: starts many processes"]
-fn the_flags_of_a_start_are_refused_like_a_restore_and_change_nothing() {
+fn a_refused_restore_in_place_changes_nothing() {
     let other = Site::start("site129", "");
     let paris = Site::join("paris", &other);
     paris.until_member();
@@ -212,54 +209,21 @@ fn the_flags_of_a_start_are_refused_like_a_restore_and_change_nothing() {
     let before = files_under(&saved);
 
     for (options, cause) in [
-        ("--site site129 --rename", "already has a site named"),
-        ("--site site129 --beside", "already has a site named"),
-        ("--site site376 --rename", "the same stream IDs"),
-        ("--site site376 --beside", "the same stream IDs"),
+        ("--rename site129", "already has a site named"),
+        ("--new-site site129", "already has a site named"),
+        ("--rename site376", "the same stream IDs"),
+        ("--new-site site376", "the same stream IDs"),
     ] {
-        let error = startup_error(&paris.dir, &format!("--data saved {options}"));
+        let error = expect_exit(&paris, &format!("restore --data saved {options}"), 254);
         assert!(error.contains(cause), "{options}: {error}");
         assert!(files_under(&saved) == before, "{options}");
     }
 }
 
 #[test]
-fn a_leftover_alone_is_ignored_at_a_restart() {
-    let (mut paris, _) = backed_up_pair("");
-    restore_by_hand(&mut paris);
-    "--alone".clone_into(&mut paris.options);
-    paris.restart();
-    let rome = Site::join("rome", &paris);
-    rome.until_member();
-
-    paris.stop();
-    paris.restart();
-    paris.until_reported("--alone is ignored");
-    assert_eq!(members(&paris), "paris rome");
-    paris.until_member();
-}
-
-#[test]
 #[ignore = "slow: starts many processes"]
-fn a_leftover_alone_is_refused_after_the_restore_of_one_site() {
-    let (mut paris, _tokyo) = backed_up_pair("--alone");
-    expect_exit(&paris, "restore saved --data restored", 0);
-    restore_by_hand(&mut paris);
-
-    // A service manager tries again.
-    for data in ["restored", "data", "data"] {
-        let error = startup_error(&paris.dir, &format!("--data {data} --alone"));
-        assert!(error.contains("would start a second cluster"), "{error}");
-    }
-    paris.options.clear();
-    paris.restart();
-    assert_eq!(members(&paris), "paris tokyo");
-}
-
-#[test]
-#[ignore = "slow: starts many processes"]
-fn a_leftover_moved_does_not_let_a_backup_sell_units_again() {
-    let mut paris = Site::start("paris", "--moved");
+fn a_backup_that_is_started_directly_does_not_sell_units_again() {
+    let mut paris = Site::start("paris", "");
     paris
         .client()
         .expect(&[("QUIPU.STOCK ADD tickets 1", ":1")]);
@@ -270,16 +234,28 @@ fn a_leftover_moved_does_not_let_a_backup_sell_units_again() {
 
     restore_by_hand(&mut paris);
     paris.restart();
-    paris.until_reported("--moved is ignored");
     paris
         .client()
         .expect(&[("QUIPU.STOCK TAKE tickets 1", "-SOLDOUT 0 left")]);
 }
 
 #[test]
+fn the_file_start_flags_has_no_effect() {
+    let (mut paris, _tokyo) = backed_up_pair();
+    paris.stop();
+    fs::write(paris.dir.path().join("data/start-flags"), "--alone\n").unwrap();
+    paris.restart();
+
+    assert_eq!(members(&paris), "paris tokyo");
+    paris.client().expect(&[("GET k", "\"old\"")]);
+    expect_exit(&paris, "backup again --data data", 0);
+    expect_exit(&paris, "backup --verify again", 0);
+}
+
+#[test]
 #[ignore = "slow: starts many processes"]
 fn a_restored_site_that_is_forced_to_be_the_home_removes_data() {
-    let (mut paris, mut tokyo) = backed_up_pair("");
+    let (mut paris, mut tokyo) = backed_up_pair();
     tokyo.stop();
     restore_by_hand(&mut paris);
     paris.restart();
@@ -293,7 +269,7 @@ fn a_restored_site_that_is_forced_to_be_the_home_removes_data() {
 #[test]
 #[ignore = "slow: starts many processes"]
 fn a_restored_site_removes_nothing_until_it_has_caught_up() {
-    let (mut paris, mut tokyo) = backed_up_pair("");
+    let (mut paris, mut tokyo) = backed_up_pair();
     tokyo.client().expect(&[("SET k new", "+OK")]);
     tokyo.stop();
     restore_by_hand(&mut paris);

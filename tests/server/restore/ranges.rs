@@ -193,27 +193,21 @@ fn a_range_counts_as_missing_until_its_server_has_fetched_all_of_it() {
 #[test]
 #[ignore = "slow: starts many processes"]
 fn a_restore_that_has_changed_only_some_ranges_can_be_repeated() {
-    for is_repeated_by_start in [false, true] {
-        let mut machine = Machine::start("--site paris --ranges 3");
-        for key in KEYS {
-            assert_eq!(cluster_call(machine.port, &format!("INCRBY {key} 7")), ":7");
-        }
-        machine.stop();
-
-        // The first attempt does not reach the last range.
-        let restore = "restore --data data --new-site lima";
-        let [last, aside] = ["data/range-2-of-3", "aside"].map(|it| machine.dir.path().join(it));
-        fs::rename(&last, &aside).unwrap();
-        expect_exit(&machine, restore, 0, "");
-        fs::rename(&aside, &last).unwrap();
-
-        if is_repeated_by_start {
-            machine.restart_with("--site lima --ranges 3 --beside");
-        } else {
-            expect_exit(&machine, restore, 0, "");
-            expect_exit(&machine, restore, 254, "already has a site");
-            machine.restart_with("--ranges 3");
-        }
-        expect_counts(&machine);
+    let mut machine = Machine::start("--site paris --ranges 3");
+    for key in KEYS {
+        assert_eq!(cluster_call(machine.port, &format!("INCRBY {key} 7")), ":7");
     }
+    machine.stop();
+
+    // The first attempt does not reach the last range.
+    let restore = "restore --data data --new-site lima";
+    let [last, aside] = ["data/range-2-of-3", "aside"].map(|it| machine.dir.path().join(it));
+    fs::rename(&last, &aside).unwrap();
+    expect_exit(&machine, restore, 0, "");
+    fs::rename(&aside, &last).unwrap();
+
+    expect_exit(&machine, restore, 0, "");
+    expect_exit(&machine, restore, 254, "already has a site");
+    machine.restart_with("--ranges 3");
+    expect_counts(&machine);
 }

@@ -454,7 +454,7 @@ fn a_site_with_a_long_name_can_be_forgotten_and_renamed() {
 
     tokyo.stop();
     "tokyo".clone_into(&mut tokyo.name);
-    "--rename".clone_into(&mut tokyo.options);
+    crate::backups::expect_exit(&tokyo, "restore --data data --rename tokyo", 0);
     tokyo.restart();
     client.until("QUIPU.MEMBERS", |members| {
         members.contains("\"tokyo\"") && !members.contains("\"tokyo.example.com\"")

@@ -34,10 +34,10 @@ pub struct RestoreCommand {
     #[arg(long, value_name = "DIR", env = "QUIPU_DATA", default_value_os_t = default_data())]
     data: PathBuf,
     /// Make the site the only member of a new cluster, which never links to the old one
-    #[arg(long, group = "work", alias = "alone")]
+    #[arg(long, group = "work")]
     new_cluster: bool,
     /// Make an additional site with this name; the original stays a member
-    #[arg(long, value_name = "NAME", group = "work", alias = "beside", value_parser = site_name)]
+    #[arg(long, value_name = "NAME", group = "work", value_parser = site_name)]
     #[arg(conflicts_with_all = ["new_cluster", "rename", "moved"])]
     new_site: Option<String>,
     /// Give the site this name; the old name leaves the cluster

@@ -36,7 +36,7 @@ pub struct SplitCommand {
     data: Vec<PathBuf>,
 
     /// NATS address of the cluster's shared log, or of the one that it will use
-    #[arg(long, value_name = "URL", alias = "log")]
+    #[arg(long, value_name = "URL")]
     shared_log: Option<String>,
 
     /// File with the cluster's secret, which the shared log requires if the servers have one
@@ -47,10 +47,6 @@ pub struct SplitCommand {
     /// for NATS. The server's environment variables apply too
     #[arg(long, value_name = "FILE", env = "QUIPU_CONFIG")]
     config: Option<PathBuf>,
-
-    /// Deprecated, and without effect: a split always catches up
-    #[arg(long)]
-    catch_up: bool,
 
     /// Longest time to wait for the other machines
     #[arg(long, value_name = "SECONDS", default_value_t = 120)]

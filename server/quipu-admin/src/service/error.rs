@@ -4,7 +4,6 @@ use std::io;
 use std::path::PathBuf;
 
 use quipu_server::StartError;
-use quipu_server::offline::OfflineError;
 
 use super::plan::PROCESS_VARIABLE;
 
@@ -14,8 +13,6 @@ use super::plan::PROCESS_VARIABLE;
 pub enum ServiceError {
     #[error(transparent)]
     Server(#[from] StartError),
-    #[error(transparent)]
-    Restore(#[from] OfflineError),
     #[error("cannot write the logfile `{}`: {source}", path.display())]
     LogFile { path: PathBuf, source: io::Error },
     #[error("cannot start a process: {0}")]

@@ -14,7 +14,7 @@ mod processes;
 use std::process::ExitCode;
 use std::rc::Rc;
 
-use quipu_server::offline::prepare_start;
+use quipu_server::offline::partial_restore_warning;
 use quipu_server::{Config, Level, Ready, StartError, check_layout, plan_ranges, serve};
 
 pub use error::ServiceError;
@@ -50,8 +50,10 @@ pub fn run(mut config: Config, warnings: &[String]) -> Result<ExitCode, ServiceE
     if config.level <= Level::Notice {
         messages.write(Level::Notice, &notes.join("\n"));
     }
-    if !plan::is_child() {
-        messages.write(Level::Warning, &prepare_start(&config)?.join("\n"));
+    if !plan::is_child()
+        && let Some(warning) = partial_restore_warning(&config.data)
+    {
+        messages.write(Level::Warning, &warning);
     }
 
     // With several processes, the parent returns in the `match` below, so only workers get past it.

@@ -89,12 +89,6 @@ pub struct Config {
     /// The time for which the id of an idempotent increment is remembered, in seconds. A repeat within it has no
     /// effect.
     pub remember_ids: u64,
-    /// True if the site leaves the cluster of its directory and bootstraps a new one.
-    pub alone: bool,
-    /// True if the directory is a copy whose original is retired, so the site keeps its shares of bounded counters.
-    pub has_moved: bool,
-    /// The treatment of the site that has used the directory under another name.
-    pub previous_site: PreviousSite,
     /// A function that returns the allocated memory in bytes. `None` uses the resident memory of the process, which can
     /// stay high after keys are removed.
     pub allocated: Option<fn() -> u64>,
@@ -153,9 +147,6 @@ impl Default for Config {
             policy: Policy::default(),
             samples: 5,
             remember_ids: 24 * 3600,
-            alone: false,
-            has_moved: false,
-            previous_site: PreviousSite::default(),
             allocated: None,
             purge_thread: || {},
             legacy_password: None,
@@ -197,18 +188,6 @@ pub(crate) struct ChangedSetting {
     pub(crate) original: String,
     /// The argument of the latest change.
     pub(crate) given: String,
-}
-
-/// The treatment of the previous site when a data directory is reused under a new name.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum PreviousSite {
-    /// The site stays a member, and a message says so.
-    #[default]
-    StaysWithWarning,
-    /// The site stays a member: the directory is a copy.
-    Stays,
-    /// The site leaves the members: its name has changed.
-    Leaves,
 }
 
 /// A policy for syncing writes to the disk.
@@ -342,15 +321,11 @@ impl Config {
                 "0 with --unixsocket disables TCP, which --peer and --ranges need: choose a port";
             return Err(StartError::Setting("port".to_owned(), reason));
         }
-        if self.is_read_replica() && (self.alone || self.previous_site == PreviousSite::Leaves) {
-            let reason = "this server does not change the cluster: leave out --alone and --rename";
-            return Err(StartError::Setting("read-only".to_owned(), reason));
-        }
 
         self.check_role()
     }
 
-    /// Fails if the server is configured to vote but could not remember its votes, or is a witness with `alone`.
+    /// Fails if the server is configured to vote but could not remember its votes.
     fn check_role(&self) -> Result<(), StartError> {
         let name = match self.failover.role {
             Some(Role::Witness) => "witness",
@@ -362,8 +337,6 @@ impl Config {
             "a read replica is no member of its cluster, so it cannot vote: omit this or --read-only"
         } else if self.fsync == Fsync::SharedLog {
             "a voter must keep its data directory, and --fsync log may lose it: omit one of them"
-        } else if self.is_witness() && self.alone {
-            "a witness has no data for a new cluster: omit --alone"
         } else {
             return Ok(());
         };

@@ -8,7 +8,7 @@ use quipu_site::{Settings, Site};
 use quipu_store::{Mode, Store, Version, presets};
 
 use crate::clock;
-use crate::config::{Config, PreviousSite};
+use crate::config::Config;
 use crate::error::StartError;
 use crate::logging::Logger;
 use crate::offline::check_finished;
@@ -18,7 +18,6 @@ use crate::shard::{NetworkEffects, Shard};
 use crate::storage::files::Directory;
 use crate::storage::ranges::mark_fetching;
 use crate::storage::recovery::{Recovered, WITNESS, recover};
-use crate::storage::start_flags::StartFlags;
 
 /// The minimum growth of the WAL, in bytes, after which a snapshot is made.
 const SNAPSHOT_AFTER: u64 = 64 << 20;
@@ -109,13 +108,12 @@ pub(crate) fn open(
     if is_new && config.ranges.is_some() && config.shared_log.is_some() && !config.is_witness() {
         mark_fetching(&directory, true).map_err(failed)?;
     }
-    StartFlags::read(&directory).record(config)?;
 
     if let Some(previous_name) = &previous_name {
         let was_member = site
             .members()
             .contains_key(NodeName::new(previous_name).as_str());
-        if was_member && config.previous_site == PreviousSite::StaysWithWarning {
+        if was_member {
             notes.push(format!(
                 "the data directory belongs to {previous_name}, which stays a member: if {name} replaces it, run `quipu forget {previous_name}`"
             ));

@@ -1,7 +1,6 @@
 //! The commands that work on the files of a data directory, without a server.
 //!
 //! - `backup.rs`, `restore.rs`, `repair.rs`: the commands. `error.rs`: their failures.
-//! - `start.rs`: the restore that the deprecated flags of a start ask for.
 //! - `resources.rs`: the checks of disk space and memory. `coverage.rs`: the ranges that a directory has and lacks.
 //! - `source.rs`: the directory that a command reads. `target.rs`: the one that it writes, which is usable only once it
 //!   is complete.
@@ -16,7 +15,6 @@ mod repair;
 pub(crate) mod resources;
 mod restore;
 mod source;
-mod start;
 mod target;
 
 pub use backup::{Backup, backup, verify};
@@ -25,7 +23,6 @@ pub use error::OfflineError;
 pub use quipu_site::data_dir::{CopyStep, Lost, Repaired, RestorePlan, RestoredSite};
 pub use repair::repair;
 pub(crate) use restore::MOVED_FILES;
-pub use restore::{RestoreRequest, Restored, restore};
+pub use restore::{RestoreRequest, Restored, partial_restore_warning, restore};
 pub(crate) use source::copy_if_present;
-pub use start::prepare_start;
 pub(crate) use target::{check_finished, is_written};

@@ -6,11 +6,10 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::data_dir::{self, Repaired, read_name};
 
 use super::error::OfflineError;
-use super::source::{SourceDir, copy_if_present};
+use super::source::SourceDir;
 use super::target::{TargetDir, check_finished};
 use crate::error::StartError;
 use crate::storage::files::Directory;
-use crate::storage::start_flags;
 
 /// Writes what is valid in a corrupt data directory into a new one, and calls `progress` with the name of
 /// each file. `site` replaces the stored name of the site. With `alone`, the site continues without the others of its
@@ -43,8 +42,6 @@ pub fn repair(
         .map_err(|error| StartError::Directory(corrupt.to_owned(), error))?;
     repaired.lacks_manifest |= check_finished(corrupt).is_err();
 
-    // The data is more important than this file, which may be unreadable too.
-    _ = copy_if_present(corrupt, &target.path, start_flags::FILE);
     target.finish()?;
     Ok(repaired)
 }

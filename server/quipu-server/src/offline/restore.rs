@@ -8,7 +8,9 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use quipu_crdt::NodeName;
-use quipu_site::data_dir::{CopyStep, Restore, RestorePlan, RestoredSite, snapshot_size};
+use quipu_site::data_dir::{
+    CopyStep, Restore, RestorePlan, RestoredSite, is_behind, is_original, snapshot_size,
+};
 
 use super::backup::verify_locked;
 use super::checksums;
@@ -25,7 +27,6 @@ use crate::storage::files::Directory;
 use crate::storage::files::create_private_dir;
 use crate::storage::ranges::SKIPPED;
 use crate::storage::recovery::{ORPHANS, WITNESS, drop_copied_orphans, lock, save_name};
-use crate::storage::start_flags;
 
 /// The files that a backup omits, and that a moved directory keeps.
 pub(crate) const MOVED_FILES: [&str; 4] =
@@ -101,8 +102,29 @@ pub fn restore(
     Ok(restored)
 }
 
+/// Returns a warning for the first start of a restored directory, if it has only some of its cluster's ranges.
+pub fn partial_restore_warning(data: &Path) -> Option<String> {
+    // The start itself creates a new directory, and reports an unusable one.
+    let mut source = SourceDir::open_finished(data).ok()?;
+    source.skip_ranges(&[]).ok()?;
+
+    let was_served = source.was_served();
+    let is_restored = |dir| {
+        let files = Directory(dir);
+        let is_copy = is_original(&files).is_ok_and(|is_original| !is_original);
+        is_copy || !was_served && is_behind(&files).unwrap_or(false)
+    };
+    let coverage = source.coverage();
+    (coverage.is_partial() && source.shards().into_iter().any(is_restored)).then(|| {
+        format!(
+            "the restored directory {coverage}: their keys are missing unless another server or the shared log has \
+             them, so restore the backups of their machines before you start those"
+        )
+    })
+}
+
 /// A directory whose shards are loaded, and not changed yet.
-pub(super) struct PendingRestore {
+struct PendingRestore {
     root: PathBuf,
     shards: Vec<LoadedShard>,
     /// The directories of the ranges that the server holds, and must fetch.
@@ -124,7 +146,7 @@ struct LoadedShard {
 
 impl PendingRestore {
     /// Locks, verifies and loads the files that the data directory has.
-    pub(super) fn in_place(
+    fn in_place(
         request: &RestoreRequest<'_>,
         progress: &mut dyn FnMut(CopyStep),
     ) -> Result<Self, OfflineError> {
@@ -184,15 +206,8 @@ impl PendingRestore {
         })
     }
 
-    /// Takes the new cluster out of the plan.
-    pub(super) fn stay_in_cluster(&mut self) {
-        for shard in &mut self.shards {
-            shard.restore.stay_in_cluster();
-        }
-    }
-
     /// Checks the state that the plan will leave, and then carries it out.
-    pub(super) fn apply(mut self) -> Result<Restored, OfflineError> {
+    fn apply(mut self) -> Result<Restored, OfflineError> {
         self.shards.iter().try_for_each(LoadedShard::check)?;
         let notes = [self.check_space()?, self.majority_note()?];
         for dir in &self.unlocked {
@@ -223,12 +238,6 @@ impl PendingRestore {
         }
         self.shards.into_iter().try_for_each(LoadedShard::apply)?;
         Ok(restored)
-    }
-
-    pub(super) fn has_other_members(&self) -> bool {
-        self.shards
-            .iter()
-            .any(|shard| shard.restore.has_other_members())
     }
 
     /// Fails if the changes do not fit on the disk. Returns a note if only the server's next snapshot does not, because
@@ -321,18 +330,12 @@ impl LoadedShard {
             files,
             restore,
         } = self;
-        let RestorePlan {
-            is_new_cluster,
-            has_moved,
-            ..
-        } = *restore.plan();
-        if !has_moved {
+        if !restore.plan().has_moved {
             drop_copied_orphans(&files).map_err(unusable(&files.0))?;
         }
 
         restore
             .apply(clock::wall())
-            .map_err(|error| OfflineError::of_copy(error, &origin, &files.0))?;
-        start_flags::record_restore(&files, is_new_cluster).map_err(unusable(&files.0))
+            .map_err(|error| OfflineError::of_copy(error, &origin, &files.0))
     }
 }

@@ -17,7 +17,6 @@ use crate::storage::files::Directory;
 use crate::storage::files::create_private_dir;
 use crate::storage::loading::bytes_to_load;
 use crate::storage::ranges::{ASSIGNED, FETCHING, is_fetching};
-use crate::storage::start_flags;
 use crate::storage::watermark::Watermark;
 
 /// An existing data directory.
@@ -163,7 +162,6 @@ impl<'a> SourceDir<'a> {
             let [source, target] = [from, to].map(|dir| Directory(dir.clone()));
             size += data_dir::backup(&source, &target, Watermark::read(from), &mut *progress)
                 .map_err(|error| OfflineError::of_copy(error, from, to))?;
-            copy_if_present(from, to, start_flags::FILE)?;
         }
         if size == 0 {
             return Err(OfflineError::NoData(self.path.to_owned()));
@@ -193,12 +191,12 @@ pub(crate) fn copy_if_present(from: &Path, to: &Path, name: &str) -> Result<(), 
     data_dir::replace(&Directory(to.to_owned()), name, &content).map_err(unusable(to))
 }
 
-/// Returns true for the name of a file that belongs in a backup.
+/// Returns true for the name of a file that the checksums of a backup cover.
 pub(super) fn is_data_file(name: &str) -> bool {
     let is_numbered = |prefix| name.strip_prefix(prefix).is_some_and(is_number);
     matches!(
         name,
-        "site" | "folder" | "identity" | "behind" | start_flags::FILE
+        "site" | "folder" | "identity" | "behind" | "start-flags"
     ) || is_numbered("log-")
         || is_numbered("copy-")
         || is_held(name)

@@ -32,7 +32,6 @@ use crate::slots::{Range, slot};
 use crate::storage::files::Directory;
 use crate::storage::ranges::{ASSIGNED, DataRoot, SPLIT_PREFIX, UNFINISHED, is_fetching};
 use crate::storage::recovery::{ORPHANS, WITNESS, lock};
-use crate::storage::start_flags;
 use crate::storage::watermark::Watermark;
 
 /// The field of the reserved key with the time at which the last outbox of an unsharded parent expires.
@@ -420,7 +419,7 @@ impl ParentRange {
         self.data
             .write_child(&Directory(path.clone()), &child)
             .map_err(failed)?;
-        for name in MOVED_FILES.into_iter().chain([start_flags::FILE]) {
+        for name in MOVED_FILES {
             copy_if_present(&self.path, &path, name)?;
         }
         Ok(())

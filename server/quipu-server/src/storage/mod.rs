@@ -2,7 +2,7 @@
 //!
 //! - `wal.rs`: the main thread's side of the WAL.
 //! - `disk/`: the thread that writes the WAL. `disk/compactor.rs`: the thread for snapshots and cleanup.
-//! - `recovery.rs`: opening a directory. `start_flags.rs`: the flags of its latest start.
+//! - `recovery.rs`: opening a directory.
 //! - `files.rs`: the real file system.
 //! - `watermark.rs`: the position of the latest sync, which reveals a truncated WAL.
 //! - `reserve.rs`: preallocated space. `disk/gauge.rs`: the free space. `loading.rs`: the progress of a start.
@@ -10,8 +10,7 @@
 //!
 //! # Further files
 //!
-//! Besides the WAL, the snapshots and the manifest, a data directory can hold these files. Earlier releases ignore
-//! them.
+//! Besides the WAL, the snapshots and the manifest, a data directory can hold these files.
 //!
 //! | file | meaning |
 //! |---|---|
@@ -19,7 +18,7 @@
 //! | `absent` | The time since which the site has sent nothing to each absent member. A copy of the file is ignored. |
 //! | `synced-N` | The position of the WAL's latest fsync. If the WAL ends before it, the site counts as a new voter. |
 //! | `open-requests` | Forwarded commands that a shutdown could not finish. |
-//! | `start-flags` | `--alone` and `--moved`, if the latest start had them. It reveals a leftover flag. |
+//! | `start-flags` | Nothing. It is never written or read, but the checksums of a backup can list it. |
 //! | `quipu-unfinished` | A backup, a restore or a repair has not finished writing the directory. |
 //! | `fetching` | A new range has not yet caught up with its shared log, so backups count it as missing. |
 //! | `SHA256SUMS` | The checksums of a backup's files. They apply until a server has created the file `lock`. |
@@ -34,6 +33,5 @@ pub(crate) mod loading;
 pub(crate) mod ranges;
 pub(crate) mod recovery;
 mod reserve;
-pub(crate) mod start_flags;
 pub(crate) mod wal;
 pub(crate) mod watermark;

@@ -11,7 +11,7 @@ use quipu_site::data_dir::{
 use quipu_site::{Opened, WalOffset};
 use rustix::fs::{FlockOperation, flock};
 
-use crate::config::{Config, PreviousSite};
+use crate::config::Config;
 use crate::error::StartError;
 use crate::storage::disk::Disk;
 use crate::storage::files::{Directory, create_private_dir};
@@ -119,7 +119,7 @@ pub(crate) fn recover(
 
     let new = content.directory_number();
     let marked = data_dir::mark_if_copied(&files, &content);
-    match marked.and_then(|()| identify(&writer, snapshot, new, config)) {
+    match marked.and_then(|()| identify(&writer, snapshot, new)) {
         Ok(numbers) => content.set_directory_numbers(numbers),
         // Without a directory id, the site cannot add to any bounded counter.
         Err(error) if is_disk_full(&error) => content.set_directory_numbers(Vec::new()),
@@ -169,7 +169,6 @@ fn identify(
     writer: &WalWriter<Directory>,
     snapshot: Option<u64>,
     new: u64,
-    config: &Config,
 ) -> io::Result<Vec<u64>> {
     let files = writer.files();
     if !data_dir::has_manifest(files)? || !files.0.join("identity").exists() {
@@ -178,11 +177,7 @@ fn identify(
     }
 
     drop_copied_orphans(files)?;
-    let ids = data_dir::identify(files, new, false)?;
-    if config.previous_site == PreviousSite::Stays {
-        data_dir::forget_original(files)?;
-    }
-    Ok(ids)
+    data_dir::identify(files, new, false)
 }
 
 /// Removes the [`ORPHANS`] of a copy that has no id of its own yet. The original puts their elements back.

@@ -62,7 +62,7 @@ pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec
 
 /// Forgets the ids of the directory from which this one was copied, because its site keeps running. A later move of this
 /// directory must not take them over. Call [`identify`] first.
-pub fn forget_original(files: &impl Files) -> io::Result<()> {
+pub(super) fn forget_original(files: &impl Files) -> io::Result<()> {
     let (mut identity, _) = read(&files.open(NAME)?)?;
     if identity.former.is_empty() {
         return Ok(());

@@ -45,8 +45,7 @@ pub use absences::{read_absences, write_absences};
 pub use backup::{CopyError, CopyStep, backup};
 pub use dir_writer::{DataDirWriter, snapshot_size};
 pub use identity::{
-    forget_original, identify, is_behind, is_original, is_restored, mark_behind, mark_if_copied,
-    renumber,
+    identify, is_behind, is_original, is_restored, mark_behind, mark_if_copied, renumber,
 };
 pub use manifest::{file_name, has_manifest};
 pub use open::{

@@ -78,11 +78,6 @@ impl<F: Files> Restore<F> {
         })
     }
 
-    /// Takes the new cluster out of the plan.
-    pub const fn stay_in_cluster(&mut self) {
-        self.plan.is_new_cluster = false;
-    }
-
     /// Takes the change of the site out of the plan, because an earlier attempt has made it.
     pub fn keep_site(&mut self) {
         debug_assert!(!self.changes_name(), "the directory has its old name");
@@ -115,7 +110,7 @@ impl<F: Files> Restore<F> {
     }
 
     /// Returns true if the cluster has a member with another name than the site will have.
-    pub fn has_other_members(&self) -> bool {
+    fn has_other_members(&self) -> bool {
         !members::others(self.store()).is_empty()
     }
 

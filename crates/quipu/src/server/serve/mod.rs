@@ -13,7 +13,6 @@ use std::{env, io};
 use clap::Args;
 use quipu_admin::service;
 use quipu_harness::text_file;
-use quipu_server::PreviousSite;
 use quipu_server::settings::{Loaded, Sources, load};
 
 use super::connection::reject_url;
@@ -21,9 +20,6 @@ use super::memory::{allocated, purge_thread, spawn_purger};
 use crate::exit::Exit;
 use flags::SettingFlags;
 pub(crate) use spelling::respell;
-
-/// The heading of the flags that apply to one start only.
-const RESTORING: &str = "For one start (deprecated: use `quipu restore`)";
 
 const EXAMPLES: &str = "\
 Examples:
@@ -47,7 +43,6 @@ Ctrl-C and SIGTERM stop the server cleanly.";
 /// merge concurrent changes with CRDTs.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES, args_override_self = true)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct ServeCommand {
     /// The same as --config, as with redis-server
     #[arg(value_name = "FILE")]
@@ -59,19 +54,6 @@ pub struct ServeCommand {
     config: Option<OsString>,
     #[command(flatten)]
     settings: SettingFlags,
-    /// Leave the directory's cluster and start a new one; opens a backup without affecting the running sites
-    #[arg(long, help_heading = RESTORING)]
-    alone: bool,
-    /// Rename the directory's site to --site; the old name leaves the cluster
-    #[arg(long, conflicts_with = "alone", help_heading = RESTORING)]
-    rename: bool,
-    /// Run a copy of a directory as a new site, next to the original site
-    #[arg(long, conflicts_with_all = ["alone", "rename"], help_heading = RESTORING)]
-    beside: bool,
-    /// Declare that the directory was moved and the original will never run again; the site keeps its share of each
-    /// stock (a bounded, escrow counter)
-    #[arg(long, conflicts_with = "beside", help_heading = RESTORING)]
-    moved: bool,
 }
 
 impl ServeCommand {
@@ -97,13 +79,6 @@ impl ServeCommand {
         } = load(&sources).map_err(Exit::usage)?;
         config.allocated = Some(allocated);
         config.purge_thread = purge_thread;
-        config.alone = self.alone;
-        config.has_moved = self.moved;
-        config.previous_site = match (self.rename, self.beside) {
-            (true, _) => PreviousSite::Leaves,
-            (_, true) => PreviousSite::Stays,
-            _ => PreviousSite::StaysWithWarning,
-        };
 
         spawn_purger();
         service::run(config, &warnings).map_err(|error| {

@@ -123,7 +123,7 @@ mod tests {
     fn other_command_lines_stay_unchanged() {
         for line in [
             "serve|--port|1|My File.conf",
-            "serve|--data=A B|--alone|-h",
+            "serve|--data=A B|--witness|-h",
             "serve|--requirepass|--port|1",
             "serve|--site||--|--A b",
             "test|--Bin a",
