@@ -36,7 +36,7 @@ fn no_rule_for_clients_affects_published_messages() {
         "CONFIG SET maxcommands-per-second 1",
         "CLIENT PAUSE 600000 ALL",
     ] {
-        let machine = Machine::start("--cores 2 --rename-command QUIPU.RELAY other");
+        let machine = Machine::start("--cores 2");
         let [mut publisher, mut subscriber, mut admin] =
             [0, 1, 1].map(|index| machine.client(index));
         subscriber.call("SUBSCRIBE news");
@@ -102,6 +102,21 @@ fn the_doctor_reports_processes_that_cannot_reach_each_other() {
     );
     let summary = format!("to 127.0.0.1:{} is broken", unused + 1);
     assert!(code == Some(1) && report.contains(&summary), "{report}");
+}
+
+#[test]
+fn a_route_that_leads_to_another_protocol_has_failed() {
+    let paris = Site::start("paris", "");
+    let http = free_port();
+    let options = format!(
+        "--http {http} --announce 127.0.0.1:{http} --peer 127.0.0.1:{}",
+        paris.port
+    );
+    let _tokyo = Site::start("tokyo", &options);
+
+    paris.client().until("INFO routes", |routes| {
+        routes.contains("status=one_way,problem=the server is not Quipu")
+    });
 }
 
 #[test]

@@ -188,13 +188,10 @@ fn a_client_cannot_announce_another_master() {
             .call("PUBLISH +switch-master x")
             .starts_with("-ERR only the server")
     );
-    client.expect(&[
-        ("QUIPU.RELAY +switch-master x", ":0"),
-        (
-            "EVAL return(redis.call(unpack(ARGV))) 0 PUBLISH +switch-master x",
-            ":0",
-        ),
-    ]);
+    client.expect(&[(
+        "EVAL return(redis.call(unpack(ARGV))) 0 PUBLISH +switch-master x",
+        ":0",
+    )]);
     subscriber.expect(&[("PING", "*[\"pong\" \"\"]")]);
 }
 

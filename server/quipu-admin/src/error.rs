@@ -38,8 +38,6 @@ pub enum AdminError {
          lost for good, name a site and add --force; the latest decisions may then be made twice"
     )]
     NoLeader,
-    #[error("the home runs an older Quipu, which has no elections: upgrade all sites first")]
-    NoElections,
     #[error("{failure} ({state}): `quipu doctor` checks the voters")]
     ElectionTimedOut { failure: String, state: String },
     #[error(
@@ -55,8 +53,8 @@ pub enum AdminError {
         range: u16,
         held: String,
     },
-    #[error("{address} runs Quipu {version}, and moves need 0.1.6 or later: upgrade it first")]
-    TooOldToMove { address: String, version: String },
+    #[error("{0} does not report the state of its ranges")]
+    NoRangeState(String),
     #[error(
         "no other machine in this region can take the ranges: start one, or name one with --to"
     )]

@@ -45,7 +45,7 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
         findings.extend(loading(site));
     }
 
-    findings.extend(legacy_format(survey));
+    findings.extend(older_format(survey));
     findings.extend(forgotten_early(survey));
     findings
 }
@@ -64,7 +64,7 @@ fn forgotten_early(survey: &Survey) -> Option<Finding> {
 }
 
 /// Reports the sites for which the cluster keeps writing an older format.
-fn legacy_format(survey: &Survey) -> Option<Finding> {
+fn older_format(survey: &Survey) -> Option<Finding> {
     let mut lists = survey
         .sites
         .iter()

@@ -15,11 +15,8 @@ const WARNING_PERIOD: u64 = 7 * 24 * 3600;
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     let (mut restored, mut served) = (BTreeSet::new(), BTreeSet::new());
     for site in &survey.sites {
-        // Earlier releases do not say which of their ranges were restored.
-        if let Some(ranges) = &site.info.ranges_restored {
-            restored.extend(ranges.iter().copied());
-            served.extend(site.info.ranges_caught_up.iter().flatten().copied());
-        }
+        restored.extend(site.info.ranges_restored.iter().flatten().copied());
+        served.extend(site.info.ranges_caught_up.iter().flatten().copied());
     }
 
     let left_out = &served - &restored;

@@ -133,7 +133,7 @@ impl Survey {
         let reset = |access: &Access| access.call(&["QUIPU.RACES", "RESET"]);
         let mut probes = Vec::new();
         for (index, site) in self.sites.iter_mut().enumerate() {
-            if site.is_witness() || !site.counts_races() {
+            if site.is_witness() {
                 continue;
             }
             // The first address may be a Unix socket.
@@ -249,7 +249,7 @@ impl SiteStatus {
             site.clock = Some(time.saturating_sub(received)..=time.saturating_sub(sent));
         }
 
-        // The server probes its routes before it replies. Releases up to 0.1.5 reply with an empty text.
+        // The server probes its routes before it replies.
         let routes = site.call(access, &["INFO", "routes"])?;
         site.info = (everything + &routes.concat()).parse()?;
         if site.is_witness() {
@@ -275,27 +275,19 @@ impl SiteStatus {
             }
         }
 
-        // Releases up to 0.1.5 lack the command.
-        if site.info.stock_lost_units.is_some() {
-            site.lost_stock = LostUnits::parse(&site.call(access, &["QUIPU.LOST"])?);
-        }
+        site.lost_stock = LostUnits::parse(&site.call(access, &["QUIPU.LOST"])?);
 
-        if site.counts_races() {
-            let modes = site.call(access, &["QUIPU.CONSISTENCY"])?;
-            let mode = |[prefix, mode]: &[String; 2]| {
-                Some((
-                    prefix.strip_suffix('*').unwrap_or(prefix).to_owned(),
-                    mode.parse().ok()?,
-                ))
-            };
-            site.modes = modes.as_chunks().0.iter().filter_map(mode).collect();
+        let modes = site.call(access, &["QUIPU.CONSISTENCY"])?;
+        let mode = |[prefix, mode]: &[String; 2]| {
+            Some((
+                prefix.strip_suffix('*').unwrap_or(prefix).to_owned(),
+                mode.parse().ok()?,
+            ))
+        };
+        site.modes = modes.as_chunks().0.iter().filter_map(mode).collect();
 
-            let races = site.call(access, &["QUIPU.RACES"])?;
-            site.races = parse_races(&races, site.name());
-        } else {
-            site.gaps
-                .push("it runs an older Quipu, which does not count races".to_owned());
-        }
+        let races = site.call(access, &["QUIPU.RACES"])?;
+        site.races = parse_races(&races, site.name());
         Ok(site)
     }
 
@@ -334,11 +326,6 @@ impl SiteStatus {
     pub(super) fn lacks_shared_log(&self) -> bool {
         let link = self.info.shared_log.as_ref().map(|log| log.link);
         self.info.shared_log_problem.is_some() || link == Some(Connectivity::Down)
-    }
-
-    /// Returns false for an older Quipu, which has no `QUIPU.RACES`.
-    const fn counts_races(&self) -> bool {
-        self.info.total_races.is_some()
     }
 
     pub(super) fn is_witness(&self) -> bool {

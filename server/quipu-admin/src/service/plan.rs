@@ -55,7 +55,7 @@ pub(super) fn range_count(config: &Config) -> Result<Option<u16>, ServiceError> 
     Ok(Some(count))
 }
 
-/// Returns the plan that a worker has got from its supervisor. A supervisor of 0.1.4 passes none.
+/// Returns the plan that a worker has got from its supervisor.
 pub(super) fn inherited() -> Option<Holding> {
     serde_json::from_str(&std::env::var(PLAN_VARIABLE).ok()?).ok()
 }

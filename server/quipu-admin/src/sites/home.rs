@@ -156,8 +156,8 @@ impl HomeChange {
             return Ok(report);
         }
 
-        // `FIXED` cancels a pending switch to an elected home. If it is rejected, as by earlier releases, fall back to
-        // a plain move, whose error messages are better.
+        // `FIXED` cancels a pending switch to an elected home. If that fails, a plain move can still reach a
+        // silent home, and has better error messages.
         let cancels = self.fixed && !self.force && !was_elected;
         let is_cancelled = cancels
             && self
@@ -289,7 +289,7 @@ impl HomeChange {
             }
         }
 
-        // Up to 0.1.5, a server with several ranges has no token. The other sites then get the change within a round trip.
+        // The user may lack the permission for tokens. The other sites then get the change within a round trip.
         let Ok(token) = self.access.call(&["QUIPU.TOKEN"]) else {
             return Ok(());
         };
@@ -338,7 +338,6 @@ impl HomeChange {
 fn explain_rejection(server: &Access, error: io::Error, site: &str) -> AdminError {
     match RemoteErrorKind::of(&error) {
         RemoteErrorKind::NoLeader => AdminError::NoLeader,
-        RemoteErrorKind::UnknownSite if site == AUTO => AdminError::NoElections,
         RemoteErrorKind::UnknownSite if site.parse::<Mode>().is_ok() => AdminError::FlagAsSite {
             site: site.to_owned(),
             flag: format!("--mode {site}"),

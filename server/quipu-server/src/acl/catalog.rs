@@ -15,9 +15,9 @@ const QUERIES: [(&str, Option<&str>); 5] = [
 
 /// All commands and subcommands, sorted by name. Permissions refer to a command by its index here.
 ///
-/// It includes the commands of Redis and Valkey that Quipu lacks (`commands.txt`), so that existing ACL files load. Those
-/// that are newer than Redis 7.0 have no category there. Stored rules then name them only if the operator did, and stay
-/// readable for earlier releases.
+/// It includes commands that Quipu lacks (`commands.txt`), so that the ACL files and the stored rules that name them
+/// load. Those of Redis and Valkey that are newer than Redis 7.0 have no category there, so stored rules name them only if
+/// the operator did.
 pub(crate) struct Catalog {
     entries: Vec<CatalogEntry>,
     /// The index of each implemented command, by its id.

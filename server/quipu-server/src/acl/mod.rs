@@ -381,6 +381,12 @@ mod tests {
     }
 
     #[test]
+    fn a_stored_rule_may_name_the_missing_command_quipu_relay() {
+        let mut user = User::new(catalog());
+        assert!(user.apply_all(&["+@all", "-quipu.relay"]).is_ok());
+    }
+
+    #[test]
     fn reading_and_writing_have_separate_permissions() {
         let stock = ["QUIPU.STOCK show k", "QUIPU.STOCK ADD k 1"];
         let window = ["QUIPU.WINDOW COUNT k", "QUIPU.WINDOW ADD k 1"];

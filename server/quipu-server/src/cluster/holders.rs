@@ -10,21 +10,14 @@ pub(crate) struct Holder {
     pub(crate) host: String,
     pub(crate) port: u16,
     /// The port that accepts only TLS, if there is one beside the ordinary one.
-    #[serde(default)]
     pub(crate) tls_port: Option<u16>,
     pub(crate) ranges: Vec<u16>,
     /// All ranges that it has a shard of. Unlike `ranges`, this includes those that it is catching up on or releasing.
-    #[serde(default)]
     pub(crate) held: Vec<u16>,
     /// The total number of ranges in the server's configuration.
-    #[serde(default)]
     pub(crate) count: u16,
     /// The name of its region, which can be empty.
-    #[serde(default)]
     pub(crate) region: String,
-    /// True if it accepts all [services](crate::net::auth::Service). Releases up to 0.1.5 accept only proxies.
-    #[serde(default)]
-    pub(crate) has_services: bool,
 }
 
 impl Holder {

@@ -75,7 +75,6 @@ impl Ranges {
             held: own,
             count: holding.count,
             region: config.service.region.clone(),
-            has_services: true,
         };
 
         // The processes on this machine have consecutive ports.
@@ -91,8 +90,6 @@ impl Ranges {
                 port: port_of(me.port, process),
                 tls_port: me.tls_port.map(|port| port_of(port, process)),
                 ranges: holding.initial_ranges(process),
-                // The program can have been replaced since that process started.
-                has_services: false,
                 ..me.clone()
             };
             let is_other = process != holding.index;
@@ -237,13 +234,6 @@ impl Ranges {
             .iter()
             .filter(|address| self.knows_server(address));
         running.cloned().collect()
-    }
-
-    /// Returns true if a server has announced that it accepts relays and probes.
-    pub(crate) fn has_services(&self, address: &str) -> bool {
-        self.map
-            .all()
-            .any(|holder| holder.has_services && holder.address() == address)
     }
 
     /// Returns the preferred other server of a range.

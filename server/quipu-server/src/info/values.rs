@@ -106,7 +106,7 @@ pub enum RouteState {
     OneWay,
     /// The server cannot be reached.
     Broken,
-    /// The server does not know probes.
+    /// The answer is in another protocol. This server reports that as a failure, but the previous release does not.
     Unknown,
 }
 

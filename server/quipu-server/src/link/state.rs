@@ -51,9 +51,8 @@ pub(crate) struct Link {
     is_encrypted: bool,
     /// False if the other site has said that it does not evict keys.
     may_evict: bool,
-    /// The monotonic time at which the other site has last reported that it has finished evicting, or 0 if it has
-    /// only reported the opposite. `None` without any such report.
-    finished_evicting_at: Option<u64>,
+    /// The monotonic time at which the other site has last reported that it has finished evicting, or 0.
+    finished_evicting_at: u64,
     /// The reason for which the link ends.
     end: Option<Reason>,
     queues: SendQueues,
@@ -207,7 +206,7 @@ impl Link {
         self.may_evict
     }
 
-    pub(crate) const fn finished_evicting_at(&self) -> Option<u64> {
+    pub(crate) const fn finished_evicting_at(&self) -> u64 {
         self.finished_evicting_at
     }
 
@@ -516,12 +515,9 @@ impl Link {
                     may_evict: true,
                     ..
                 }
-            ) && let Some(has_finished) = Signal::trailer(&message)
+            ) && Signal::trailer(&message) == Some(1)
             {
-                let time = self.finished_evicting_at.get_or_insert(0);
-                if has_finished == 1 {
-                    *time = monotonic();
-                }
+                self.finished_evicting_at = monotonic();
             }
 
             let received = self.receive_signal(&signal)?;

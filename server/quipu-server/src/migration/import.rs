@@ -85,8 +85,6 @@ const EVICTED_ELSEWHERE: &str = "another site has evicted or deleted keys";
 const UNSYNCED_SITES: &str = "sites that do not have all data yet, and may evict keys";
 const UNFINISHED_SITES: &str =
     "sites that have not confirmed that the data fits, and may evict keys";
-const NO_REPORTS: &str = "cannot tell whether the other sites will evict keys, because a site runs an older release: \
-    check `evicted_keys` in their INFO";
 
 /// The numbers of keys that were evicted since the server's start, by the server itself and by other sites.
 #[derive(Clone, Copy, Default)]
@@ -316,7 +314,7 @@ impl Import {
         status.map_err(|error| ImportError::Refused(error.to_string()))
     }
 
-    /// Reads the server's counts of evicted keys. A Redis and releases up to 0.1.1 lack some.
+    /// Reads the server's counts of evicted keys. A Redis has no other sites.
     fn fetch_evictions(&mut self) -> Result<Evicted, ImportError> {
         let status = self.fetch_status()?;
         Ok(Evicted {
@@ -368,13 +366,7 @@ impl Import {
 
     /// Waits until each linked site that can evict has reported anew that it has finished. The summary names the others.
     fn wait_for_eviction_reports(&mut self) -> Result<(), ImportError> {
-        let status = self.fetch_status()?;
-        let evicting = status.evicting_peers;
-        let mut awaited = eviction_reports(status);
-        if evicting.is_some_and(|sites| sites > awaited.len() as u64) {
-            self.warn(NO_REPORTS.to_owned());
-        }
-
+        let mut awaited = eviction_reports(self.fetch_status()?);
         for _ in 0..MAX_REPORT_REQUESTS {
             if awaited.is_empty() {
                 break;

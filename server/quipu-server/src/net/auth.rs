@@ -59,7 +59,7 @@ impl Service {
     }
 }
 
-/// The roles of the two ends in a proof. Earlier releases, which had only proxies, have fixed these names.
+/// The roles of the two ends in a proof. All services use these names.
 const DIALER: &str = "proxy";
 const ACCEPTOR: &str = "holder";
 
@@ -147,9 +147,9 @@ pub(crate) async fn initiate(
     reader: &mut ReadEnd,
     writer: &mut WriteEnd,
 ) -> io::Result<()> {
-    let theirs: u128 = receive(reader, MAX_MESSAGE).await.map_err(|error| {
-        explain_first_reply(error, "the server runs an earlier release, or is not Quipu")
-    })?;
+    let theirs: u128 = receive(reader, MAX_MESSAGE)
+        .await
+        .map_err(|error| explain_first_reply(error, "the server is not Quipu"))?;
 
     let ours = challenge()?;
     let answer = service.proof(secret, theirs, DIALER, reader).into_bytes();

@@ -13,7 +13,7 @@ pub(crate) enum Signal<'a> {
     /// Ends every write to the socket, so it also shows that a site with nothing to send is alive.
     ///
     /// A site that may evict keys adds a [byte](Signal::trailer): 1 if it has sent all evictions that the received
-    /// changes require, and 0 otherwise. Release 0.1.7 neither sends nor reads it.
+    /// changes require, and 0 otherwise.
     Ack {
         /// The number of bytes that the site has processed since the handshake.
         received: u64,

@@ -27,8 +27,6 @@ struct Target {
     identity: String,
     address: String,
     is_linked: bool,
-    /// True if it may run a release without probes.
-    may_be_older: bool,
 }
 
 /// Probes all routes whenever a client asks for it.
@@ -71,7 +69,6 @@ fn targets(server: &Server) -> Vec<Target> {
             .map(|other| Target {
                 identity: other.address.clone(),
                 is_linked: false,
-                may_be_older: !ranges.has_services(&other.address),
                 address: other.address,
             })
             .collect();
@@ -91,7 +88,6 @@ fn targets(server: &Server) -> Vec<Target> {
         is_linked: shard.links.get(name.as_str().into()).is_some(),
         identity: name,
         address,
-        may_be_older: true,
     };
     servers.into_iter().map(target).collect()
 }
@@ -110,13 +106,10 @@ async fn probe(server: &ServerHandle, target: Target) -> RouteInfo {
     let (status, problem) = match timeout(PROBE_TIMEOUT, exchange).await {
         Ok(Ok(identity)) if identity == target.identity => (RouteState::Ok, String::new()),
         Ok(Ok(identity)) => (failure, format!("the address leads to {identity}")),
-        Ok(Err(error)) => match error.kind() {
-            ErrorKind::Unsupported if target.may_be_older => {
-                (RouteState::Unknown, error.to_string())
-            }
-            ErrorKind::PermissionDenied => (RouteState::Broken, error.to_string()),
-            _ => (failure, error.to_string()),
-        },
+        Ok(Err(error)) if error.kind() == ErrorKind::PermissionDenied => {
+            (RouteState::Broken, error.to_string())
+        }
+        Ok(Err(error)) => (failure, error.to_string()),
         Err(_) => (failure, no_answer()),
     };
     RouteInfo {

@@ -41,8 +41,8 @@ const MAX_RECEIVED: usize = 48 << 20;
 /// The header with the subject for the bytes to the site that begins a link.
 const REPLY_TO: &str = "Quipu-Inbox";
 const CANNOT_LINK: &str = "cannot accept links";
-const UNSIGNED: &str = "refused, because it does not sign with the cluster's secret: give it that secret. If it runs a \
-    release before 0.1.6, upgrade all sites to 0.1.6 and then to 0.1.7 first, or stop all sites and then start them with the newer release";
+const UNSIGNED: &str =
+    "refused, because it does not sign with the cluster's secret: give it that secret.";
 
 /// The reading end and the writing end of a tunnel.
 type Tunnel = (DuplexStream, DuplexStream);

@@ -646,11 +646,9 @@ fn replication(server: &Server, info: &mut InfoText) {
 /// Writes a line for each linked site that may evict keys, and reports when it has finished. An import waits for that.
 fn evicting_peer_reports(shard: &Shard, info: &mut InfoText) {
     let evicting = shard.links.iter().filter(|(_, link)| link.may_evict());
-    info.eviction_reports(evicting.filter_map(|(name, link)| {
-        Some(EvictionReport {
-            name: name.to_string(),
-            finished_at: link.finished_evicting_at()?,
-        })
+    info.eviction_reports(evicting.map(|(name, link)| EvictionReport {
+        name: name.to_string(),
+        finished_at: link.finished_evicting_at(),
     }));
 }
 

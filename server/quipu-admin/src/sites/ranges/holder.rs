@@ -336,15 +336,8 @@ pub(super) fn all_holders(server: &Access) -> Result<Vec<RangeHolder>, AdminErro
         .filter_map(|node| node.split([' ', '@']).nth(1))
         .collect();
 
-    let mut holders = Vec::new();
-    for address in addresses {
-        match RangeHolder::fetch(&server.with_address(address)) {
-            Ok(holder) => holders.push(holder),
-            Err(error @ AdminError::TooOldToMove { .. }) => return Err(error),
-            Err(_) => {}
-        }
-    }
-    Ok(holders)
+    let fetch = |address| RangeHolder::fetch(&server.with_address(address)).ok();
+    Ok(addresses.into_iter().filter_map(fetch).collect())
 }
 
 /// The result of one attempt. The outer error is final, and the inner one counts only after a timeout.

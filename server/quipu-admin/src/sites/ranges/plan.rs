@@ -352,13 +352,12 @@ mod tests {
 
     #[test]
     fn a_server_that_does_not_say_whether_it_is_draining_is_refused() {
-        let status = status_with(
-            "quipu_version:0.1.5 machine_id:a ranges_held:0 ranges_caught_up:0 used_memory_dataset:0",
-        );
+        let status =
+            status_with("machine_id:a ranges_held:0 ranges_caught_up:0 used_memory_dataset:0");
         let error = ProcessState::new("a:1".to_owned(), String::new(), "0", status).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "a:1 runs Quipu 0.1.5, and moves need 0.1.6 or later: upgrade it first"
+            "a:1 does not report the state of its ranges"
         );
     }
 }

@@ -30,7 +30,7 @@ pub(super) struct ProcessState {
 impl ProcessState {
     /// `wanted` is the setting `hold`.
     ///
-    /// Fails if the status lacks a field on which a move depends. Every sharded site since 0.1.6 has them all.
+    /// Fails if the status lacks a field on which a move depends.
     pub(super) fn new(
         address: String,
         id: String,
@@ -46,10 +46,7 @@ impl ProcessState {
             ..
         } = status.clone()
         else {
-            return Err(AdminError::TooOldToMove {
-                address,
-                version: status.quipu_version,
-            });
+            return Err(AdminError::NoRangeState(address));
         };
 
         Ok(Self {

@@ -1,14 +1,10 @@
 //! `SUBSCRIBE`, `PUBLISH` and related commands.
 
 use quipu_site::{Publication, SWITCH_MASTER, TopicKind};
-use quipu_store::Version;
 
-use super::{Response, Result, SYNTAX, wrong_subcommand};
+use super::{Response, Result, wrong_subcommand};
 use crate::client::session::Session;
 use crate::client::subscriptions::SubscriptionCall;
-use crate::client::wait_for::WaitFor;
-use crate::net::signal::Signal;
-use crate::pubsub::held::HOLD_TIMEOUT;
 use crate::server::Server;
 
 pub(super) fn subscribe(
@@ -69,48 +65,6 @@ pub(super) fn publish<const IS_SHARDED: bool>(
         payload: args[1],
     };
     Ok(shard.publish(global, message).into())
-}
-
-/// `QUIPU.RELAY channel message`: delivers a message that a server of a release up to 0.1.5 has published.
-///
-/// With the option `DROPPED`, the message lists the channels on which that server has dropped messages, and the
-/// subscribers that have missed one are disconnected. With `AFTER`, it is a stamp, and the connection waits until this
-/// server has the writes of that stamp, for at most [`HOLD_TIMEOUT`].
-pub(super) fn relay(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    match args {
-        [channel, payload] => Ok(server
-            .global
-            .broker
-            .channels()
-            .publish(channel, payload)
-            .into()),
-        [b"", dropped, b"DROPPED"] => {
-            server
-                .global
-                .broker
-                .channels()
-                .disconnect_dropped(Signal::decode(dropped));
-            Ok(0.into())
-        }
-        [b"", stamp, b"AFTER"] => {
-            let Some(Signal::After { range, version }) = Signal::decode(stamp) else {
-                return Err(SYNTAX.into());
-            };
-            let version = Version::decode(version).map_err(|_| SYNTAX)?;
-
-            // If this server lacks the range or is still loading it, no client can read stale data here.
-            let shard = server
-                .shards
-                .get(range)
-                .filter(|shard| !shard.host.site().is_loading());
-            let Some(shard) = shard else {
-                return Ok(0.into());
-            };
-            session.wait(server, shard, WaitFor::Version(version), HOLD_TIMEOUT);
-            Ok(Response::Written)
-        }
-        _ => Err(SYNTAX.into()),
-    }
 }
 
 /// Answers a subcommand of `PUBSUB`, whose name is given in capitals.

@@ -365,8 +365,6 @@ const QUIPU: &[(Spec, Run)] = &[
     (Spec::new("quipu.rangesize", 3, ANY_STATE).also_in(&["admin", "dangerous"]).doc("range cursor", "Measures a range before a move"), OnServer(preflight::range_size)),
     (Spec::new("quipu.obstacles", 3, ANY_STATE).also_in(&["admin", "dangerous"]).doc("range role", "Lists what prevents the release of a range"), OnServer(preflight::obstacles)),
     (Spec::new("quipu.replay", -2, ADMIN | DENY_OOM | NO_SCRIPT | WRITE).only_in(&["admin", "dangerous"]).doc("", "Runs a command of a Redis"), InRange(replay::replay)),
-    (Spec::new("quipu.relay", -3, ANY_STATE | PUBSUB | UNMONITORED).channels(ChannelArgs::First).also_in(&["fast"])
-        .doc("", "Passes a message between ranges"), OnServer(pubsub::relay)),
 ];
 
 #[cfg(test)]
