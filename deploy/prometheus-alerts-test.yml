@@ -111,7 +111,7 @@ tests:
           - exp_labels: { severity: warning, instance: paris, site: oslo }
             exp_annotations:
               summary: paris finds the clock of oslo wrong
-              description: That site cannot become the home. If it runs an older release, it acts on its clock and can expire keys early.
+              description: That site cannot become the home. Correct its clock before it restarts.
       - { eval_time: 10m, alertname: QuipuManyStarts }
       - eval_time: 11m
         alertname: QuipuManyStarts

@@ -202,7 +202,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} finds the clock of {{ $labels.site }} wrong"
-          description: That site cannot become the home. If it runs an older release, it acts on its clock and can expire keys early.
+          description: That site cannot become the home. Correct its clock before it restarts.
       - alert: QuipuRaces
         # The series of a prefix begins with its first race, which increase() does not see.
         expr: >-

@@ -208,7 +208,7 @@ fn a_site_behind_a_leaf_node_connects_after_a_large_message() {
     store(&paris, "before");
     paris.stop();
 
-    // The largest message of 0.1.5 has this size.
+    // A stored message can have this size.
     let stored = try_request(hub, "shop.0.paris", &"x".repeat((768 << 10) + 1), TIMEOUT);
     assert!(stored.unwrap()["seq"].is_u64());
     paris.restart();

@@ -246,7 +246,7 @@ fn expect_replies(site: &Site, path: &Path) {
     }
 }
 
-/// Adds the fields that JSON replies have gained since they were recorded: from 0.1.6 on, an order has `due`.
+/// Adds the fields that JSON replies have gained since they were recorded: an order's `due`.
 fn with_added_fields(recorded: &str) -> String {
     recorded.replace(
         r#"\"orders\":[{\"id\""#,

@@ -97,7 +97,7 @@ fn the_moves_of_an_earlier_release_are_taken_over() {
     machines.iter_mut().for_each(Machine::stop);
     nats.request("$JS.API.STREAM.DELETE.shop-layout", "");
 
-    // These are the files that 0.1.4 writes for this move.
+    // These files record the same move.
     for (machine, (file, ranges)) in machines
         .iter_mut()
         .zip([("0,2\n0\n", "0"), ("1\n1,2\n", "1,2")])

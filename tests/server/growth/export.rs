@@ -53,7 +53,7 @@ fn an_export_of_plain_data_lacks_nothing() {
 }
 
 #[test]
-fn an_export_of_an_earlier_release_is_imported_with_a_warning() {
+fn an_export_without_a_list_of_omissions_is_imported_with_a_warning() {
     let site = Site::start("new", "");
     let header = b"REDIS0010\xfa\x09redis-ver\x067.0.15\xfa\x0aredis-bits\x0264";
     let content = b"\xfe\0\0\x05likes\x017\xff\0\0\0\0\0\0\0\0";
@@ -62,7 +62,8 @@ fn an_export_of_an_earlier_release_is_imported_with_a_warning() {
 
     let (code, output) = run_quipu_at(&site, "import old.rdb");
     assert!(
-        code == Some(0) && output.contains("warning: old.rdb was exported by a Quipu before 0.1.5"),
+        code == Some(0)
+            && output.contains("warning: old.rdb does not list what its export left out"),
         "{output}"
     );
     site.client().expect(&[("GET likes", "\"7\"")]);

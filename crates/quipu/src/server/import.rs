@@ -19,7 +19,7 @@ use crate::terminal::{ProgressLine, eprint_line, now, print_line};
 /// something was skipped, and 255 if a file is corrupt.
 ///
 /// A file that Quipu has exported lacks IDs, stocks, fencing tokens, users and modes. If the server had any, they are
-/// listed, and the exit code is 1. Exports before 0.1.5 have no such list, and cause only a warning. `quipu backup` and
+/// listed, and the exit code is 1. An export without such a list causes only a warning. `quipu backup` and
 /// `quipu split` keep everything.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]

@@ -4,9 +4,9 @@
 //! A source numbers its commands, and its *position* is the number of the last one that has run. A *rejection* is the
 //! error of a command, stored so that a client that retries gets it again.
 //!
-//! The transaction stores the [rejections](super::rejections) that are known by then. Since format 7, it also stores
-//! the [errors](BatchErrors) that only its execution shows. A second transaction adds these to the rejections, which
-//! is all that an older format has.
+//! The transaction stores the [rejections](super::rejections) that are known by then. The site that runs it also stores the
+//! [errors](BatchErrors) that only its execution shows. It misses those of commands without arguments, so a second
+//! transaction adds all errors to the rejections.
 //!
 //! Each step is a pair of methods: one returns commands, or none if the part skips the step, and the other takes
 //! their replies. All parts of a batch can then share their round trips.

@@ -379,7 +379,7 @@ impl Watcher {
     /// Queues the event of an outage if it is due. Returns the time until the next one. A channel always gets these
     /// events, and a stream of server-sent events only if its request has `cursors`.
     fn report_outage(&mut self) -> Option<Duration> {
-        // Older clients do not expect this event.
+        // A client without cursors does not expect this event.
         let is_expected = !matches!(
             self.watch.framing,
             Framing::ServerSent { has_cursors: false }

@@ -91,7 +91,7 @@ macro_rules! server_status {
 }
 
 server_status! {
-    // Every release writes these fields, in the default sections.
+    // Every server writes these fields, in the default sections.
     required {
         /// The server's release.
         quipu_version: String,

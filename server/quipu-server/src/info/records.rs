@@ -2,7 +2,7 @@
 
 use super::values::{Connectivity, InfoValue, NamedTexts, RouteState};
 
-/// Declares a struct whose members are the parts of a field. Those after `optional` are missing in some releases.
+/// Declares a struct whose members are the parts of a field. Those after `optional` can be missing.
 macro_rules! record {
     (
         $(#[$doc:meta])*

@@ -1,7 +1,7 @@
 use super::*;
 
-/// The fields that every release writes.
-const REQUIRED: &str = "# Server\r\nquipu_version:0.1.0\r\nsite:paris\r\nloading:0\r\ncluster_enabled:0\r\n\
+/// The fields that every server writes.
+const REQUIRED: &str = "# Server\r\nquipu_version:1\r\nsite:paris\r\nloading:0\r\ncluster_enabled:0\r\n\
                         used_memory:9\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n";
 
 fn parse(fields: &str) -> Result<ServerStatus, StatusError> {

@@ -360,7 +360,7 @@ impl Dataset<'_, '_> {
         }
         if reader.is_export_without_notes() {
             self.import.warn(format!(
-                "{} was exported by a Quipu before 0.1.5: if that server had IDs, stocks, fencing tokens, users or \
+                "{} does not list what its export left out: if that server had IDs, stocks, fencing tokens, users or \
                  modes, the file lacks them; `quipu backup` keeps them",
                 path.display()
             ));

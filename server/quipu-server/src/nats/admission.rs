@@ -225,7 +225,7 @@ async fn next_record(
         .ok_or_else(|| NatsError::new(format!("{CANNOT_WRITE}: the system has no random numbers")))
 }
 
-/// Returns `None` for a NATS user whose permissions predate the keyring.
+/// Returns `None` for a NATS user whose permissions do not cover the keyring.
 async fn fetch(api: &JetStream) -> Result<Option<Fetched>, NatsError> {
     if api.is_keyring_denied.get() && !api.signer.lacks_keyring() {
         return Ok(None);

@@ -179,7 +179,7 @@ impl Bucket {
             !unfinished.0.is_empty() && unfinished.1.elapsed() >= ABANDON_TIMEOUT
         };
 
-        // Older releases cannot start from a snapshot that lacks chunks.
+        // No server can load a snapshot that lacks chunks.
         let is_corrupt = !listing.is_complete
             && listing.meta["chunks"]
                 .as_u64()

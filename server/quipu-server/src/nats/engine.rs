@@ -391,7 +391,7 @@ impl Engine {
     async fn own_position(&self) -> Result<u64, NatsError> {
         let last = self.api.last_message(&self.stream, &self.subject, "NATS");
         match last.await {
-            // In Base64, a large message of 0.1.5 exceeds the limit of a leaf node, which drops the reply.
+            // In Base64, a large stored message exceeds the limit of a leaf node, which drops the reply.
             Err(error) if error.kind == FailureKind::Other && !self.only_reads => {
                 self.api.probe(&self.subject, "NATS").await
             }

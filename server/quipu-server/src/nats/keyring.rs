@@ -1,7 +1,7 @@
 //! The *keyring*: the record in NATS that admits servers, and says which stored messages count. This file has no I/O.
 //!
 //! Messages outlive secrets. So the keyring has the key of each *retired* secret, with the positions that the streams had
-//! at its retirement. Unsigned messages of earlier releases end at such positions too.
+//! at its retirement. Unsigned messages end at such positions too.
 //!
 //! NATS stores an encrypted copy for the current key, and during a rotation one for its successor. No copy contains the
 //! successor, so a leaked secret does not reveal the next key.

@@ -1,7 +1,6 @@
 //! The signatures of all messages that servers send through NATS.
 //!
-//! A signature is a header with an HMAC of the subject and the payload for each of the sender's secrets. Earlier releases
-//! ignore it.
+//! A signature is a header with an HMAC of the subject and the payload for each of the sender's secrets.
 
 use std::sync::{Arc, Mutex};
 

@@ -20,7 +20,7 @@ use crate::storage::watermark::Watermark;
 pub struct Backup {
     /// The size of its data, in bytes.
     pub size: u64,
-    /// True if its files also match `SHA256SUMS`. That needs a backup of 0.1.5 or later that no server has opened.
+    /// True if its files also match `SHA256SUMS`. False if it lacks that file, or a server has opened it.
     pub has_file_checksums: bool,
     /// Its ranges. Only the backups of other machines have the rest.
     pub coverage: RangeCoverage,

@@ -114,7 +114,7 @@ pub(crate) fn check_finished(dir: &Path) -> Result<(), StartError> {
         return Err(StartError::UnfinishedSplit(dir.to_owned(), count));
     }
 
-    // Releases up to 0.1.4 have no marker, but write the name and the manifest last.
+    // An unfinished backup can lack the marker. Its name and its manifest are written last.
     let names = list(dir).unwrap_or_default();
     let has_only_records = !names.is_empty()
         && names

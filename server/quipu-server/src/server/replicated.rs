@@ -45,8 +45,8 @@ impl Server {
         }
     }
 
-    /// Copies the users and functions to a newly acquired shard, including entries from before format 6, which have no
-    /// revisions. Warns about such users that only one side has. Also copies the setting for approximate stream trims.
+    /// Copies the users and functions to a newly acquired shard, including entries without a revision.
+    /// Warns about such users that only one side has. Also copies the setting for approximate stream trims.
     pub(crate) fn share_with(&mut self, range: u16) {
         let latest = self.latest_revisions();
         let first = self.shards.first().host.site();
@@ -59,8 +59,8 @@ impl Server {
             shard.host.site_mut().set_stream_node_entries(entries);
             for user in unmatched_users(&fields, shard.host.site(), &latest) {
                 self.global.logger.warn(format!(
-                    "range {range} and this server differ about the user {user}, whose last change is from before \
-                     format 6: if you had deleted the user at one server, it can be back, so delete it again"
+                    "range {range} and this server differ about the user {user}, and neither has recorded a \
+                     change: if you had deleted the user at one server, it can be back, so delete it again"
                 ));
             }
             for (field, value) in fields.iter().filter(|(field, _)| !latest.has(field)) {
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn legacy_users_that_only_one_side_has_are_reported() {
+    fn users_without_a_revision_that_only_one_side_has_are_reported() {
         let user = |name: &str| ([FIELDS[0], name.as_bytes()].concat(), b"on".to_vec());
         let store = Store::new(ReplicaId::new("paris".into(), 1), 7);
         let mut range = Site::open(store.into(), Settings::new("paris"), 7);

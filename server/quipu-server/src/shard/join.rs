@@ -48,7 +48,7 @@ impl Shard {
                 if let Some(join) = join {
                     join.status.loaded = 0;
                 } else if self.join.as_ref().is_some_and(|join| join.source.is_some()) {
-                    // Older releases send several snapshots at once.
+                    // The progress shows only one snapshot at a time.
                     return;
                 } else {
                     self.join = None;

@@ -5,7 +5,7 @@
 //! | entry | meaning |
 //! |---|---|
 //! | `assigned` | The ranges follow the layout, and no longer `--hold`. The file is empty. |
-//! | `held-N` | The ranges of process N after moves, up to 0.1.4. They are entered into the layout, and the file is then removed. |
+//! | `held-N` | The ranges of process N after moves, in a directory without a layout. They are entered into the layout, and the file is then removed. |
 //! | `split-to-N.unfinished`, `split-to-N` | The new ranges of an interrupted split. |
 //! | `range-K-of-N.released` | A range that is being deleted. |
 
@@ -81,7 +81,7 @@ impl DataRoot {
         })
     }
 
-    /// Returns the ranges of each process according to the files `held-N` of releases up to 0.1.4, if they were written
+    /// Returns the ranges of each process according to the files `held-N`, if they were written
     /// under this `--hold`. Each has a line with the ranges that the flags gave to all processes, and one with the
     /// ranges of process N after its moves.
     pub(crate) fn legacy_plan(&self, flag: &RangeSet) -> io::Result<Vec<RangeSet>> {

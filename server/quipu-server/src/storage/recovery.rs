@@ -19,11 +19,11 @@ use crate::storage::loading::MeteredDirectory;
 use crate::storage::wal::FileWal;
 use crate::storage::watermark::Watermark;
 
-/// The file that marks a directory created by the release with format 4. A server with such a directory keeps serving
-/// metrics to other machines on the client port, so that an upgrade does not break its scrapers.
+/// The file that marks a directory that began in format 4. A server with such a directory serves metrics to other
+/// machines on the client port, because its scrapers may depend on that.
 const OPEN_METRICS: &str = "open-metrics";
 
-/// The warning of a server that shows its metrics to other machines, as the first release did.
+/// The warning of a server that shows its metrics to other machines.
 const OPEN_METRICS_WARNING: &str = "other machines can read /metrics without a password: set --metrics ADDRESS:PORT to restrict that to \
     a separate address";
 
@@ -189,8 +189,8 @@ pub(crate) fn drop_copied_orphans(files: &Directory) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns true if the release with format 4 created the directory, and records that in the file [`OPEN_METRICS`]. That
-/// release writes a name, and no manifest.
+/// Returns true if the directory began in format 4, and records that in the file [`OPEN_METRICS`]. A directory of
+/// that format has a name, and no manifest.
 fn has_open_metrics(dir: &Path) -> bool {
     let has = |name| dir.join(name).exists();
     let is_format_4 = has("site") && !has("folder") && !has("identity");
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn directories_of_the_first_release_are_remembered() {
+    fn directories_of_format_4_are_remembered() {
         let dir = std::env::temp_dir().join(format!("quipu-first-{}", std::process::id()));
         fs::create_dir_all(&dir).unwrap();
         assert!(!has_open_metrics(&dir));
