@@ -29,9 +29,8 @@ def main() -> None:
     parser.add_argument("scenario", choices=SCENARIOS)
     parser.add_argument("--quipu", type=path, required=True, help="the program")
     parser.add_argument("--package", type=path, help="the Debian package")
-    for release in ["0.1.6", "0.1.7"]:
-        flag = f"--package-{release.replace('.', '-')}"
-        parser.add_argument(flag, type=path, help=f"a package with the files of `released/{release}`")
+    parser.add_argument("--previous-package", type=path, help="the package of the latest release")
+    parser.add_argument("--dynamic-user-package", type=path, help="a package whose service runs as a dynamic user")
     parser.add_argument("--debian", type=path, help="a root directory from `debootstrap`, with systemd")
     parser.add_argument("--long", action="store_true", help="use more keys, machines and ranges")
     parser.add_argument("--isolated", action="store_true", help=argparse.SUPPRESS)

@@ -4,7 +4,6 @@ import subprocess
 import sys
 import time
 from argparse import Namespace
-from functools import partial
 from pathlib import Path
 
 from clients import Load, Prometheus, call, until_healthy
@@ -144,47 +143,53 @@ def starts(options: Namespace) -> None:
     wait_for("the stop", lambda: machine.show("ActiveState") == "inactive")
 
 
-def upgrade_from_0_1_6(options: Namespace) -> None:
-    """The package replaces one whose service has started by itself, as a dynamic user, and has `/etc/quipu.env`."""
-    untouched, edited, stopped = machines = [boot(name) for name in SITES]
-    for machine in machines:
-        install(machine, options.package_0_1_6)
-        assert wait_for("the server", partial(ask, machine, "INCR count")) == ":1"
+def upgrade(options: Namespace) -> None:
+    """A rolling upgrade from the latest release under load, and the upgrades of a stopped and of a failing service."""
+    [create], [deploy] = blocks("Create the files"), blocks("systemd")
+    Path(options.previous_package.name).symlink_to(options.previous_package)
+    machines = [boot(name) for name in SITES]
 
-    # This service has never read the file in `/etc/quipu`, and could not.
-    edited.sh("""
-        echo QUIPU_PORT=7001 >> /etc/quipu.env
-        install -d -m 700 /etc/quipu; echo 'requirepass sesame' > /etc/quipu/quipu.conf
-        systemctl restart quipu""")
-    stopped.sh("systemctl disable --now quipu")
+    shell(create + deploy)
+    until_healthy(SITES)
+    load = Load(SITES)
     for machine in machines:
+        load.check(SITES)
+        before = machine.show("MainPID")
         install(machine, options.package)
-    assert [machine.status() for machine in machines] == ["active enabled", "active enabled", "inactive disabled"]
+        assert machine.status() == "active enabled" and machine.show("MainPID") != before
+        until_healthy(SITES)
+    load.check(SITES)
+
+    single = boot("lima")
+    install(single, options.previous_package)
+    single.sh("echo QUIPU_PORT=7001 > /etc/quipu.env; systemctl start quipu")
+    assert ask(single, "INCR count", 7001) == ":1"
+    single.sh("systemctl stop quipu")
+    install(single, options.package)
+    assert single.status() == "inactive disabled"
 
     # Its data alone lets a service start.
-    stopped.sh("rm /etc/quipu.env; systemctl start quipu")
-    for machine, port in zip(machines, [6379, 7001, 6379], strict=True):
-        assert ask(machine, "INCR count", port) == ":2"
-        machine.sh("grep -q ^quipu: /etc/passwd; test ! -L /var/lib/quipu")
+    single.sh("rm /etc/quipu.env; systemctl start quipu")
+    assert ask(single, "INCR count") == ":2"
 
     # An upgrade after which the server does not start fails. It can be completed after the repair.
-    edited.sh("echo QUIPU_MAXMEMORY=plenty >> /etc/quipu.env")
-    assert edited.fails("dpkg --install /srv/operator/quipu.deb")
-    edited.sh("sed -i /plenty/d /etc/quipu.env; dpkg --configure quipu")
-    assert wait_for("the server", lambda: ask(edited, "GET count", 7001)) == "$1"
+    single.sh("echo QUIPU_MAXMEMORY=plenty > /etc/quipu.env")
+    assert single.fails("dpkg --install /srv/operator/quipu.deb")
+    single.sh("sed -i /plenty/d /etc/quipu.env; dpkg --configure quipu")
+    assert wait_for("the server", lambda: ask(single, "GET count")) == "$1"
 
-    untouched.sh("dpkg --purge quipu; test ! -e /usr/bin/quipu; test ! -e /etc/quipu.env; test -e /var/lib/quipu/site")
-    assert untouched.show("ActiveState") == "inactive"
+    single.sh("dpkg --purge quipu; test ! -e /usr/bin/quipu; test -e /var/lib/quipu/site")
+    assert single.show("ActiveState") == "inactive"
 
 
-def upgrade_from_0_1_7(options: Namespace) -> None:
-    """A rolling upgrade under load, from dynamic users with the group `quipu-secrets`. Tokyo has a disk for its data."""
+def dynamic_user(options: Namespace) -> None:
+    """The package takes over the data of dynamic users with the group `quipu-secrets`. Tokyo has a disk for its data."""
     [create], [deploy], [backup, restoration] = (
         blocks("Create the files"),
         blocks("systemd"),
         blocks("Back up and restore"),
     )
-    Path(options.package_0_1_7.name).symlink_to(options.package_0_1_7)
+    Path(options.dynamic_user_package.name).symlink_to(options.dynamic_user_package)
     paris, tokyo, oslo = machines = [boot(name) for name in SITES]
     tokyo.sh("install -d -m 700 /var/lib/private")
     tokyo.mount_disk("/var/lib/private/quipu")
@@ -216,4 +221,4 @@ def upgrade_from_0_1_7(options: Namespace) -> None:
     load.check(SITES)
 
 
-ALL = {scenario.__name__: scenario for scenario in [cluster, starts, upgrade_from_0_1_6, upgrade_from_0_1_7]}
+ALL = {scenario.__name__: scenario for scenario in [cluster, starts, upgrade, dynamic_user]}

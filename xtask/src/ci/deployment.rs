@@ -54,13 +54,7 @@ pub(super) fn check(root: &Path) -> Result<()> {
 
 /// Step `long-deployment`: runs the service under the real systemd, in a fresh Debian, and uses more keys and ranges.
 pub(super) fn check_long(root: &Path) -> Result<()> {
-    let scenarios = [
-        "cluster",
-        "upgrade_from_0_1_7",
-        "upgrade_from_0_1_6",
-        "starts",
-        "shards",
-    ];
+    let scenarios = ["cluster", "upgrade", "dynamic_user", "starts", "shards"];
     run(root, "long-deployment", &scenarios, true)
 }
 
@@ -123,7 +117,7 @@ fn inputs_for_systemd(packager: &Packager<'_>) -> Result<[(&'static str, PathBuf
     };
     Ok([
         ("--debian", debian),
-        ("--package-0-1-6", released.build_released("0.1.6")?),
-        ("--package-0-1-7", released.build_released("0.1.7")?),
+        ("--previous-package", released.build_released("0.1.8")?),
+        ("--dynamic-user-package", released.build_released("0.1.7")?),
     ])
 }

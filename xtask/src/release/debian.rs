@@ -46,16 +46,7 @@ impl Packager<'_> {
         let directory = format!("tests/deployment/released/{version}");
         self.pack(version, &directory, |content| {
             let released = self.root.join(&directory);
-            copy(&released.join("quipu.service"), &content.join(UNIT))?;
-
-            // Only the packages up to 0.1.6 have this file.
-            let settings = released.join("quipu.env");
-            if !settings.exists() {
-                return Ok(());
-            }
-            let settings = fs::read_to_string(settings)?;
-            write(&content.join("etc/quipu.env"), &settings, 0o600)?;
-            write(&content.join("DEBIAN/conffiles"), "/etc/quipu.env\n", 0o644)
+            copy(&released.join("quipu.service"), &content.join(UNIT))
         })
     }
 
