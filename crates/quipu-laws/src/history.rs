@@ -112,12 +112,9 @@ pub struct Record<O> {
     pub operation: O,
     /// The operations that the replica had seen when it made this operation.
     pub seen: Operations,
-    /// The older name of [`Record::has_delta`].
-    #[deprecated(since = "0.1.5", note = "use the method `has_delta`")]
-    pub told: bool,
+    has_delta: bool,
 }
 
-#[expect(deprecated, reason = "the field holds the value")]
 impl<O> Record<O> {
     pub(crate) const fn new(
         replica: Replica,
@@ -129,13 +126,13 @@ impl<O> Record<O> {
             replica,
             operation,
             seen,
-            told: has_delta,
+            has_delta,
         }
     }
 
     /// True if the operation had a delta. Without one, it was refused or had nothing to change.
     pub const fn has_delta(&self) -> bool {
-        self.told
+        self.has_delta
     }
 }
 

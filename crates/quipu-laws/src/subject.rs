@@ -77,9 +77,6 @@ pub enum Delivery {
 /// A replica of the type under test: its state and its identity.
 ///
 /// The required methods define the type's behaviour and its specification. The others have defaults that check less.
-///
-/// Five methods also have an older, deprecated name. An implementation of it still works, because the default of the
-/// newer method calls it.
 pub trait Subject: Clone + 'static {
     /// The operations of a client.
     type Operation: Clone + Debug + 'static;
@@ -130,13 +127,6 @@ pub trait Subject: Clone + 'static {
 
     /// Additional operations that random executions try.
     fn extra_operations() -> Vec<Self::Operation> {
-        #[expect(deprecated, reason = "a subject may implement the older name")]
-        Self::further()
-    }
-
-    /// The older name of [`Subject::extra_operations`].
-    #[deprecated(since = "0.1.5", note = "renamed to `extra_operations`")]
-    fn further() -> Vec<Self::Operation> {
         Vec::new()
     }
 
@@ -151,17 +141,6 @@ pub trait Subject: Clone + 'static {
     /// The operations that a replica learns from this delta of operation `id`; by default only `id`. For example, a
     /// counter's delta holds the whole slot of its replica, so it covers [`History::by_same_replica_up_to`].
     fn covered_operations(
-        history: &History<Self::Operation>,
-        id: OperationId,
-        delta: &Self::Delta,
-    ) -> Operations {
-        #[expect(deprecated, reason = "a subject may implement the older name")]
-        Self::stands_for(history, id, delta)
-    }
-
-    /// The older name of [`Subject::covered_operations`].
-    #[deprecated(since = "0.1.5", note = "renamed to `covered_operations`")]
-    fn stands_for(
         history: &History<Self::Operation>,
         id: OperationId,
         delta: &Self::Delta,
@@ -183,13 +162,6 @@ pub trait Subject: Clone + 'static {
 
     /// The changes of this replica that `other` lacks, as a delta. `None` if the type cannot compute them.
     fn delta_for(&self, other: &Self) -> Option<Self::Delta> {
-        #[expect(deprecated, reason = "a subject may implement the older name")]
-        self.news_for(other)
-    }
-
-    /// The older name of [`Subject::delta_for`].
-    #[deprecated(since = "0.1.5", note = "renamed to `delta_for`")]
-    fn news_for(&self, other: &Self) -> Option<Self::Delta> {
         let _ = other;
         None
     }
@@ -210,25 +182,11 @@ pub trait Subject: Clone + 'static {
     /// Checks the full state against an oracle: a reference implementation whose state the subject carries, changes,
     /// joins and sends together with its own. Called for every state reached, even if replicas share ids.
     fn check_oracle(&self) -> Result<(), String> {
-        #[expect(deprecated, reason = "a subject may implement the older name")]
-        self.as_the_oracle_says()
-    }
-
-    /// The older name of [`Subject::check_oracle`].
-    #[deprecated(since = "0.1.5", note = "renamed to `check_oracle`")]
-    fn as_the_oracle_says(&self) -> Result<(), String> {
         Ok(())
     }
 
     /// A description of the state, for the report of a failure.
     fn describe(&self) -> String {
-        #[expect(deprecated, reason = "a subject may implement the older name")]
-        self.picture()
-    }
-
-    /// The older name of [`Subject::describe`].
-    #[deprecated(since = "0.1.5", note = "renamed to `describe`")]
-    fn picture(&self) -> String {
         format!("{:?}", self.view())
     }
 }

@@ -85,12 +85,6 @@ impl Finding {
         };
         description.to_string()
     }
-
-    /// The older name of [`describe`](Self::describe).
-    #[deprecated(since = "0.1.5", note = "renamed to `describe`")]
-    pub fn words(&self, offset: impl Fn(u64) -> String) -> String {
-        self.describe(offset)
-    }
 }
 
 impl fmt::Display for Finding {

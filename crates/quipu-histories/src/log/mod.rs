@@ -90,10 +90,6 @@ pub struct Report {
 /// The maximum number of findings of one kind in a report.
 pub const MAX_FINDINGS: usize = 16;
 
-/// The older name of [`MAX_FINDINGS`].
-#[deprecated(since = "0.1.5", note = "renamed to `MAX_FINDINGS`")]
-pub const FINDINGS_MAX: usize = MAX_FINDINGS;
-
 /// A message at an offset, and the index of a send or poll that showed it there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry {

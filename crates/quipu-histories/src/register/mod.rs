@@ -106,10 +106,6 @@ pub struct Violation {
 /// The number of steps that [`check`] allows for each search of one key, a few seconds at most.
 pub const MAX_STEPS: u64 = 20_000_000;
 
-/// The older name of [`MAX_STEPS`].
-#[deprecated(since = "0.1.5", note = "renamed to `MAX_STEPS`")]
-pub const STEPS_MAX: u64 = MAX_STEPS;
-
 /// Checks each key of a history.
 pub fn check(history: &[Operation<Access>]) -> BTreeMap<u64, Verdict> {
     check_within(history, MAX_STEPS).0

@@ -363,12 +363,6 @@ impl fmt::Display for Finding {
 }
 
 impl Cause {
-    /// The older name of [`describe`](Self::describe).
-    #[deprecated(since = "0.1.5", note = "renamed to `describe`")]
-    pub fn words(&self, from: usize, to: usize) -> String {
-        self.describe(from, to)
-    }
-
     /// Describes the dependency. `from` and `to` are the numbers of the transactions in the sentence.
     pub fn describe(&self, from: usize, to: usize) -> String {
         match self {

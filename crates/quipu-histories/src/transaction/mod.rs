@@ -115,10 +115,6 @@ pub struct Report {
 /// The maximum number of findings of one kind in a report.
 pub const MAX_FINDINGS: usize = 16;
 
-/// The older name of [`MAX_FINDINGS`].
-#[deprecated(since = "0.1.5", note = "renamed to `MAX_FINDINGS`")]
-pub const FINDINGS_MAX: usize = MAX_FINDINGS;
-
 /// The same value written twice to one key. Such a history cannot be checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RepeatedWrite {

@@ -4,7 +4,6 @@
 
 mod dot_set;
 mod known_bugs;
-mod old_names;
 mod one_law;
 mod register;
 mod shared_id;
