@@ -13,13 +13,6 @@ const OUTPUT_DIRS: [&str; 4] = [".git", "store", "target", "web/module"];
 /// Directories anywhere that contain what npm installed or what was built for it.
 const GENERATED_DIRS: [&str; 2] = ["dist", "node_modules"];
 
-/// The crate whose tests plain `cargo test` runs through a stand-in, and that stand-in. Its manifest says why.
-pub(crate) const NODE: &str = "quipu-node";
-pub(crate) const NODE_STAND_IN: &str = "quipu-node-tests";
-
-/// The arguments of cargo that select all code of the workspace, and none of it twice.
-pub(crate) const WORKSPACE: [&str; 3] = ["--workspace", "--exclude", NODE_STAND_IN];
-
 /// Returns the source files under `directory`, which is relative to `root`, in the order of their paths.
 pub(crate) fn files(root: &Path, directory: &str) -> Result<Vec<PathBuf>> {
     let mut directories = vec![root.join(directory)];
@@ -50,7 +43,6 @@ pub(crate) fn development_packages(root: &Path) -> Result<Vec<String>> {
     Ok(packages
         .filter(|package| !metadata.workspace_default_members.contains(&package.id))
         .map(|package| package.name.to_string())
-        .filter(|name| name != NODE)
         .collect())
 }
 

@@ -36,8 +36,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "quipu-testkit",
         ],
     ),
-    ("quipu-node", &["quipu-crdt", "quipu-store", "quipu-site"]),
-    ("quipu-node-tests", &["quipu-crdt", "quipu-node"]),
+    ("quipu-node", &["quipu-crdt"]),
     ("quipu-maelstrom", &["quipu-node"]),
     ("quipu-sim", &["quipu-node"]),
     ("quipu-engines", &["quipu-node"]),
@@ -361,31 +360,6 @@ fn only_the_listed_crates_use_an_async_runtime() {
     }
 }
 
-/// Cargo unifies features, so one dependency with the default features of `quipu-node` would bring `quipu-store` back.
-#[test]
-fn a_maelstrom_node_can_leave_out_the_store() {
-    for (selection, has_store) in [
-        ("--package quipu-maelstrom", false),
-        (
-            "--package quipu-maelstrom --package quipu-node --no-default-features",
-            false,
-        ),
-        ("--package quipu-node", true),
-        ("--package quipu", true),
-    ] {
-        let tree = cargo(&format!(
-            "tree --edges normal,build --prefix none {selection}"
-        ));
-        for name in ["quipu-store ", "quipu-site "] {
-            assert_eq!(
-                tree.lines().any(|line| line.starts_with(name)),
-                has_store,
-                "{selection}:\n{tree}"
-            );
-        }
-    }
-}
-
 /// Returns the lines of `cargo tree`, which begin with the name of a package.
 fn tree(args: &str) -> BTreeSet<String> {
     let tree = cargo(&format!("tree --prefix none {args}"));
@@ -412,7 +386,7 @@ fn plain_cargo_test_covers_every_crate_of_the_product() {
     let tested = package_names(&tested);
     for name in product_crates().into_keys() {
         assert!(
-            tested.contains(&*name) || tested.contains(&*format!("{name}-tests")),
+            tested.contains(&*name),
             "add {name} to `default-members` in Cargo.toml"
         );
     }

@@ -12,10 +12,10 @@
 //! use quipu_harness::history::{Options, Plan};
 //! use quipu_harness::run::{simulate, world_seed};
 //! use quipu_harness::world::MakeNode;
-//! use quipu_node::nodes::{NodeKind, Settings};
+//! use quipu_node::nodes::{BuiltIn, Settings};
 //!
 //! let options = Options { node_count: 3, concurrency: 3, rate: 100.0, time_limit: 5, seed: 42, ..Options::default() };
-//! let make: MakeNode = Arc::new(|| NodeKind::Chain.build(&Settings::default()));
+//! let make: MakeNode = Arc::new(|| BuiltIn::Chain.build(&Settings::default()));
 //!
 //! let (run, checked) = simulate(&options, &Plan::Random, world_seed(options.seed), &make, false)?;
 //!

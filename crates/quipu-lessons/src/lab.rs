@@ -165,13 +165,12 @@ pub(crate) const WRONG_SUM: &str =
     "It fails if, in the end, a node does not show the sum of the confirmed adds.";
 
 /// A built-in node with its default settings.
-pub(crate) fn built_in(node: impl Into<BuiltIn>) -> MakeNode {
+pub(crate) fn built_in(node: BuiltIn) -> MakeNode {
     built_in_with(node, Settings::default())
 }
 
 /// A built-in node with other settings.
-pub(crate) fn built_in_with(node: impl Into<BuiltIn>, settings: Settings) -> MakeNode {
-    let node = node.into();
+pub(crate) fn built_in_with(node: BuiltIn, settings: Settings) -> MakeNode {
     Arc::new(move || node.build(&settings))
 }
 

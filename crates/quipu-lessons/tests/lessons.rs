@@ -10,7 +10,7 @@ use quipu_harness::run::simulate;
 use quipu_harness::world::MakeNode;
 use quipu_lessons::task::{self, Language, Text, challenge, replace_links};
 use quipu_lessons::{Lab, measure, outline};
-use quipu_node::nodes::{NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Settings};
 
 #[test]
 fn a_lesson_says_the_same_on_any_number_of_threads() {
@@ -152,7 +152,7 @@ fn limits_of(challenge: Challenge, options: Options) -> Vec<String> {
         ..options
     };
     let kind = match challenge {
-        Challenge::EfficientLog => NodeKind::Kafka.into(),
+        Challenge::EfficientLog => BuiltIn::Kafka,
         _ => challenge.solution(),
     };
     let make: MakeNode = Arc::new(move || kind.build(&Settings::default()));

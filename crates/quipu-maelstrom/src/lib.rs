@@ -90,8 +90,6 @@ pub use message::{
     Body, BodyError, LineError, Message, RawMessage, body_text, decode_body, parse_body,
     parse_line, parse_raw_line, write_raw_line,
 };
-#[expect(deprecated, reason = "a released name")]
-pub use quipu_node::Talks;
 pub use quipu_node::nodes::{Call, PerRequest};
 pub use quipu_node::{
     Answer, Change, ChangeKind, Coroutines, Cx, ErrorKind, Event, Identity, Kv, KvClient, KvError,
@@ -107,7 +105,3 @@ pub use request::{
 pub use service::{decode_answer, decode_kv_request, encode_answer, encode_kv_request};
 pub use stdio::{ServeOptions, Session, run, run_with, serve, serve_with};
 pub use value::{from_json, to_json};
-
-/// The older name of [`ServeOptions`].
-#[deprecated(since = "0.1.5", note = "renamed to `ServeOptions`")]
-pub type Serving = ServeOptions;

@@ -133,17 +133,6 @@
 //! The built-in [`nodes`] are examples: `echo` has 20 lines, `lossy` is the counter above, and
 //! [`nodes::versioned`](mod@nodes::versioned), [`nodes::slots`] and [`nodes::chain`] explain why they are correct.
 //!
-//! # Features
-//!
-//! The default feature `store` provides `nodes::StoreNode`, which contains the Redis implementation of `quipu serve`.
-//! Your own nodes do not need it, and compile faster without it:
-//!
-//! ```sh
-//! cargo add --no-default-features --path ../quipu/crates/quipu-node
-//! ```
-//!
-//! `quipu-maelstrom` does not enable the feature, so a program that depends on it alone has no store either.
-//!
 //! # Code map
 //! - `node.rs`: the trait `Node`, events, effects, timers and `Cx`. `host.rs`: the data that a runtime keeps for each
 //!   node. `rng.rs`, `time.rs`: randomness and time as arguments. `alarm.rs`: a timer that can be moved earlier.
@@ -152,19 +141,12 @@
 //!   `message_fields.rs` deserialises messages between nodes, and `message_display.rs` formats messages for traces.
 //! - `kv.rs`: the key-value services and their client. `coroutine.rs`: sequences of RPCs as `async fn`.
 //! - `gossip/`: spreads any lattice to all nodes.
-//! - `nodes/`: the built-in nodes, one file or directory each. `built_in.rs` lists them, and `kind.rs` those of the
-//!   first release. `replica.rs` holds the shared part of the nodes that gossip a durable state.
-//!   `fault_model.rs` declares the faults that each node tolerates.
+//! - `nodes/`: the built-in nodes, one file or directory each. `built_in.rs` lists them, and `fault_model.rs` declares
+//!   the faults that each tolerates. `replica.rs` holds the shared part of the nodes that gossip a durable state.
 //! - `nodes/counters/`: the counters. Its `mod.rs` says which to read first and how they differ.
-//! - `deprecated.rs`: the older names of types.
-
-// For `nodes/store.rs`, which another crate compiles too.
-#[cfg(feature = "store")]
-extern crate self as quipu_node;
 
 mod alarm;
 mod coroutine;
-mod deprecated;
 mod gossip;
 mod host;
 mod kv;
@@ -180,7 +162,6 @@ mod transaction;
 mod value;
 
 pub use coroutine::{Coroutines, Line};
-pub use deprecated::*;
 pub use gossip::{
     Gossip, GossipSettings, GossipState, Overlay, Receipt, Replicated, UnknownOverlay,
 };

@@ -4,7 +4,7 @@
 //! that is all: `quipu-server` and `quipu-admin` do their work. The commands for tests and for the course also arrange
 //! their runs and build the learner's project here, on top of `quipu-harness` and `quipu-lessons`.
 //!
-//! The programs keep their commands and flags; the items of this library are internal, and may change in any release.
+//! The items of this library are internal, and may change in any release.
 //!
 //! ```
 //! use clap::Parser;
@@ -43,3 +43,5 @@ mod wrap;
 pub use commands::{Cli, Command};
 pub use exit::{Exit, main_from, main_with};
 pub use node_flags::{CounterFlags, NodeFlags};
+#[cfg(feature = "server")]
+pub use server::build_node;

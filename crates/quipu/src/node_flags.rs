@@ -10,7 +10,7 @@ use quipu_harness::history::Workload;
 use quipu_harness::world::MakeNode;
 use quipu_maelstrom::{ServeOptions, serve_with};
 use quipu_node::Overlay;
-use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Safeguard, Settings, Storage};
+use quipu_node::nodes::{BuiltIn, Fence, Safeguard, Settings, Storage};
 
 use crate::exit::{Exit, clap_message};
 use crate::record_directory;
@@ -19,7 +19,7 @@ use crate::test_flags::push_option;
 
 /// A parser for the names of nodes. The help shows a summary of each.
 pub(crate) fn node_parser() -> impl TypedValueParser<Value = BuiltIn> {
-    let values = BuiltIn::all().map(|kind| PossibleValue::new(kind.name()).help(kind.summary()));
+    let values = BuiltIn::ALL.map(|kind| PossibleValue::new(kind.name()).help(kind.summary()));
     PossibleValuesParser::new(values).map(|name| {
         name.parse()
             .expect("clap has checked the name against the same list")
@@ -122,10 +122,7 @@ impl SettingFlags {
 
     /// Checks that the node is in this build, can honour `--durable`, and has the safeguard that `--without` names.
     pub(crate) fn check(&self, kind: BuiltIn) -> Result<(), Exit> {
-        if [NodeKind::Store, NodeKind::StoreSet]
-            .map(BuiltIn::from)
-            .contains(&kind)
-        {
+        if matches!(kind, BuiltIn::Store | BuiltIn::StoreSet) {
             server::require(&format!("--node {kind}"))?;
         }
 
@@ -368,7 +365,7 @@ Examples:
 impl CounterFlags {
     /// Serves on stdin and stdout until stdin ends.
     pub fn serve(self) -> Result<ExitCode, Exit> {
-        let kind = self.kind.or(self.node).unwrap_or(NodeKind::Chain.into());
+        let kind = self.kind.or(self.node).unwrap_or(BuiltIn::Chain);
         self.settings.check(kind)?;
         self.serve.run(kind, &self.settings.settings())
     }

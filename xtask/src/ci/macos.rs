@@ -8,7 +8,6 @@ use anyhow::Result;
 use crate::command::{remove_package_env, run};
 use crate::tools::toolchain::{self, MACOS};
 use crate::tools::{Tool, python_program};
-use crate::tree::WORKSPACE;
 
 /// cargo-zigbuild and Zig, which compiles the C code of dependencies.
 pub(crate) const ZIG: Tool = Tool::Python("zig");
@@ -18,7 +17,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     check
         .current_dir(root)
         .args(["check", "--quiet", "--locked", "--all-targets"]);
-    check.args(WORKSPACE);
+    check.arg("--workspace");
     check.args(["--target", MACOS, "--target-dir", "target/macos"]);
 
     check.env(

@@ -21,7 +21,6 @@ use crate::tools::{
     self, CC, CHROMIUM, GIT, GO, JDK, NATS, NGINX, NODE, NPM, PYTHON, PYTHON_CLIENTS, REDIS_CLI,
     RUBY, Tool,
 };
-use crate::tree::WORKSPACE;
 use crate::verify::seeds::{self, SeedOptions};
 use crate::verify::{museum, proofs};
 
@@ -285,10 +284,7 @@ fn workflows(root: &Path) -> Result<()> {
 }
 
 fn clippy(root: &Path) -> Result<()> {
-    clippy_on(
-        root,
-        &[&WORKSPACE[..], &["--all-targets", "--all-features"]].concat(),
-    )
+    clippy_on(root, &["--workspace", "--all-targets", "--all-features"])
 }
 
 fn clippy_without_features(root: &Path) -> Result<()> {
@@ -401,17 +397,19 @@ fn new_seeds(root: &Path) -> Result<()> {
 
 /// Runs the randomized tests of the built-in nodes and of sites with more seeds.
 fn seeds(root: &Path) -> Result<()> {
-    let mut nodes = cargo(root);
-    nodes.args([
-        "test",
-        "--release",
-        "--package",
-        "quipu-harness",
-        "--test",
-        "integration",
-    ]);
-    nodes.args(["--", "--include-ignored", "exploring::", "searching::"]);
-    run(nodes.env("QUIPU_TIMES", "30").env("QUIPU_EXHAUSTIVE", "1"))?;
+    for (package, target, filters) in [
+        (
+            "quipu-harness",
+            "integration",
+            &["exploring::", "searching::"][..],
+        ),
+        ("quipu", "nodes", &["fault_models::"]),
+    ] {
+        let mut nodes = cargo(root);
+        nodes.args(["test", "--release", "--package", package, "--test", target]);
+        nodes.args(["--", "--include-ignored"]).args(filters);
+        run(nodes.env("QUIPU_TIMES", "30").env("QUIPU_EXHAUSTIVE", "1"))?;
+    }
 
     let mut sites = cargo(root);
     sites.args([

@@ -4,7 +4,7 @@
 //! of 6c has no latency, so hardly any read falls between two such messages. Its extra run therefore has one register,
 //! and latencies that reorder messages.
 
-use quipu_node::nodes::{BuiltIn, NodeKind};
+use quipu_node::nodes::BuiltIn;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -95,18 +95,18 @@ impl Challenge {
     /// The built-in node that solves it.
     pub const fn solution(self) -> BuiltIn {
         match self {
-            Self::Echo => BuiltIn::Kind(NodeKind::Echo),
-            Self::UniqueIds => BuiltIn::Kind(NodeKind::UniqueIds),
+            Self::Echo => BuiltIn::Echo,
+            Self::UniqueIds => BuiltIn::UniqueIds,
             Self::SingleNodeBroadcast
             | Self::MultiNodeBroadcast
             | Self::FaultTolerantBroadcast
             | Self::LowLatencyBroadcast
-            | Self::LowTrafficBroadcast => BuiltIn::Kind(NodeKind::Broadcast),
-            Self::Counter => BuiltIn::Kind(NodeKind::Chain),
-            Self::SingleNodeLog | Self::MultiNodeLog => BuiltIn::Kind(NodeKind::Kafka),
+            | Self::LowTrafficBroadcast => BuiltIn::Broadcast,
+            Self::Counter => BuiltIn::Chain,
+            Self::SingleNodeLog | Self::MultiNodeLog => BuiltIn::Kafka,
             Self::EfficientLog => BuiltIn::ReplicatedKafka,
             Self::SingleNodeTransactions | Self::ReadUncommitted | Self::ReadCommitted => {
-                BuiltIn::Kind(NodeKind::Txn)
+                BuiltIn::Txn
             }
         }
     }

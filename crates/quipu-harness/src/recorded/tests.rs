@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quipu_node::nodes::{BuiltIn, NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Settings};
 
 use super::*;
 use crate::check::{Incarnations, Validity};
@@ -67,7 +67,7 @@ fn a_malformed_reply_is_reported_and_counts_when_strict() {
         time_limit: 5,
         ..Options::default()
     };
-    let make: MakeNode = Arc::new(|| NodeKind::LinKv.build(&Settings::default()));
+    let make: MakeNode = Arc::new(|| BuiltIn::LinKv.build(&Settings::default()));
     let (mut run, _) = simulate(&options, &Plan::Random, world_seed(1), &make, false).unwrap();
     let read = run
         .history

@@ -18,7 +18,7 @@ use quipu_harness::history::{Action, Options, Plan, Script, ScriptedOperation, T
 use quipu_harness::model_check::{Bounds, Rule};
 use quipu_harness::run::simulate;
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::{NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Settings};
 use quipu_sim::{Fault, Partition};
 
 /// The line between the script and the story.
@@ -26,7 +26,7 @@ const SEPARATOR: &str = "---\n";
 
 /// The content of a script.
 struct Situation {
-    kind: NodeKind,
+    kind: BuiltIn,
     settings: Settings,
     options: Options,
     script: Script,
@@ -74,7 +74,7 @@ fn parse_action(text: &str) -> Action {
 
 impl Situation {
     fn parse(script: &str) -> Self {
-        let kind = NodeKind::Echo;
+        let kind = BuiltIn::Echo;
         let settings = Settings::default();
         let options = Options {
             strict: true,
@@ -165,7 +165,7 @@ impl Situation {
 }
 
 /// The shortest wrong execution on a sequentially consistent store.
-fn counterexample(kind: NodeKind, settings: &Settings, nodes: u16, operations: usize) -> String {
+fn counterexample(kind: BuiltIn, settings: &Settings, nodes: u16, operations: usize) -> String {
     let settings = Settings {
         attempts: 3,
         ..settings.clone()

@@ -10,7 +10,7 @@ use quipu_harness::model_check::{
 };
 use quipu_harness::world::MakeNode;
 use quipu_harness::world::stepped::{Launcher, Simulated};
-use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Safeguard, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, Safeguard, Settings};
 
 const BOUNDS: Bounds = Bounds {
     nodes: 2,
@@ -45,12 +45,12 @@ fn without(safeguard: Safeguard) -> Settings {
 /// Searches for a violation of linearizability in `chain`. For other nodes, it checks only that each read contains the
 /// adds that were acknowledged before it began.
 fn try_search(
-    kind: NodeKind,
+    kind: BuiltIn,
     settings: &Settings,
     rule: Rule,
     bounds: Bounds,
 ) -> Result<(Verdict, SearchStats), SearchError> {
-    let property = if kind == NodeKind::Chain {
+    let property = if kind == BuiltIn::Chain {
         Property::Linearizable
     } else {
         Property::CompleteReads
@@ -70,13 +70,7 @@ fn try_search(
         rule,
         held,
     };
-    search(
-        BuiltIn::Kind(kind),
-        settings.clone(),
-        seeds,
-        demands,
-        bounds,
-    )
+    search(kind, settings.clone(), seeds, demands, bounds)
 }
 
 fn search(
@@ -96,7 +90,7 @@ fn search(
 }
 
 fn run_search(
-    kind: NodeKind,
+    kind: BuiltIn,
     settings: &Settings,
     rule: Rule,
     bounds: Bounds,
@@ -107,7 +101,7 @@ fn run_search(
 /// Checks that all executions are right, and that there were enough of them. An execution is *cut* if it ends only
 /// because no more timers may fire.
 #[track_caller]
-fn assert_right(kind: NodeKind, settings: &Settings, rule: Rule, bounds: Bounds) -> SearchStats {
+fn assert_right(kind: BuiltIn, settings: &Settings, rule: Rule, bounds: Bounds) -> SearchStats {
     let (verdict, stats) = run_search(kind, settings, rule, bounds);
     assert_eq!(verdict, Verdict::Right, "{kind} by {rule}");
     assert!(
@@ -127,7 +121,7 @@ fn assert_right(kind: NodeKind, settings: &Settings, rule: Rule, bounds: Bounds)
 
 #[track_caller]
 pub(crate) fn counterexample(
-    kind: NodeKind,
+    kind: BuiltIn,
     settings: &Settings,
     rule: Rule,
     bounds: Bounds,
@@ -140,7 +134,7 @@ pub(crate) fn counterexample(
 
 /// Checks that the shortest counterexample has this many client operations.
 #[track_caller]
-fn assert_wrong(kind: NodeKind, settings: &Settings, rule: Rule, operations: usize) {
+fn assert_wrong(kind: BuiltIn, settings: &Settings, rule: Rule, operations: usize) {
     let found = counterexample(kind, settings, rule, BOUNDS);
     assert_eq!(found.operations, operations, "{found:#?}");
 }
@@ -165,10 +159,10 @@ fn chain_bounds() -> Bounds {
 #[ignore = "slow: exhaustive search"]
 fn chain_is_linearizable_on_every_sequentially_consistent_store() {
     for rule in [Rule::Definition, Rule::Maelstrom] {
-        assert_right(NodeKind::Chain, &settings(), rule, chain_bounds());
+        assert_right(BuiltIn::Chain, &settings(), rule, chain_bounds());
         // Each node swaps for itself, so their swaps obstruct each other.
         let stats = assert_right(
-            NodeKind::Chain,
+            BuiltIn::Chain,
             &without(Safeguard::Helping),
             rule,
             chain_bounds(),
@@ -189,7 +183,7 @@ fn chain_is_linearizable_with_three_nodes() {
         attempts: 1,
         ..settings()
     };
-    assert_right(NodeKind::Chain, &settings, Rule::Definition, bounds);
+    assert_right(BuiltIn::Chain, &settings, Rule::Definition, bounds);
 }
 
 #[test]
@@ -200,14 +194,14 @@ fn chain_is_linearizable_when_an_answer_is_lost() {
         lose: 1,
         ..chain_bounds()
     };
-    assert_right(NodeKind::Chain, &settings(), Rule::Definition, bounds);
+    assert_right(BuiltIn::Chain, &settings(), Rule::Definition, bounds);
 
     // On Maelstrom's store, a timer takes the search beyond its limit of states.
     let bounds = Bounds {
         timers: 0,
         ..bounds
     };
-    assert_right(NodeKind::Chain, &settings(), Rule::Maelstrom, bounds);
+    assert_right(BuiltIn::Chain, &settings(), Rule::Maelstrom, bounds);
 }
 
 #[test]
@@ -218,7 +212,7 @@ fn chain_is_wrong_without_settling() {
         ..chain_bounds()
     };
     let found = counterexample(
-        NodeKind::Chain,
+        BuiltIn::Chain,
         &without(Safeguard::Settling),
         Rule::Maelstrom,
         bounds,
@@ -270,11 +264,11 @@ fn slots_locks_and_fresh_values_are_right_on_maelstroms_store() {
         ..settings()
     };
     for (kind, settings) in [
-        (NodeKind::Slots, settings()),
-        (NodeKind::Locked, settings()),
-        (NodeKind::Locked, unfenced),
-        (NodeKind::Cas, fenced(Fence::Fresh)),
-        (NodeKind::Keys, fenced(Fence::Fresh)),
+        (BuiltIn::Slots, settings()),
+        (BuiltIn::Locked, settings()),
+        (BuiltIn::Locked, unfenced),
+        (BuiltIn::Cas, fenced(Fence::Fresh)),
+        (BuiltIn::Keys, fenced(Fence::Fresh)),
     ] {
         assert_right(kind, &settings, Rule::Maelstrom, BOUNDS);
     }
@@ -284,18 +278,13 @@ fn slots_locks_and_fresh_values_are_right_on_maelstroms_store() {
 #[ignore = "slow: exhaustive search"]
 fn slots_and_fenced_locks_are_right_on_maelstroms_store_when_an_answer_is_lost() {
     let bounds = Bounds { lose: 1, ..BOUNDS };
-    assert_right(
-        NodeKind::Cas,
-        &fenced(Fence::Fresh),
-        Rule::Maelstrom,
-        bounds,
-    );
+    assert_right(BuiltIn::Cas, &fenced(Fence::Fresh), Rule::Maelstrom, bounds);
 
     // A lock takes ten messages, so its executions are long.
     let kinds = if is_long() {
-        &[NodeKind::Slots, NodeKind::Locked][..]
+        &[BuiltIn::Slots, BuiltIn::Locked][..]
     } else {
-        &[NodeKind::Slots]
+        &[BuiltIn::Slots]
     };
     for kind in kinds {
         assert_right(
@@ -315,7 +304,7 @@ fn slots_and_fenced_locks_are_right_on_maelstroms_store_when_an_answer_is_lost()
 fn a_lost_answer_breaks_blind_writes_and_blind_retries() {
     let bounds = Bounds { lose: 1, ..BOUNDS };
     let keys = counterexample(
-        NodeKind::Keys,
+        BuiltIn::Keys,
         &fenced(Fence::Fresh),
         Rule::Maelstrom,
         bounds,
@@ -332,7 +321,7 @@ fn a_lost_answer_breaks_blind_writes_and_blind_retries() {
         blind_retry: true,
         ..fenced(Fence::Fresh)
     };
-    let twice = counterexample(NodeKind::Cas, &blind, Rule::Maelstrom, bounds);
+    let twice = counterexample(BuiltIn::Cas, &blind, Rule::Maelstrom, bounds);
     assert!(
         twice.violation.ends_with("read 2; acceptable: 1"),
         "{twice:#?}"
@@ -346,17 +335,17 @@ fn the_other_counters_are_wrong_on_some_sequentially_consistent_store() {
         ..settings()
     };
     for (kind, settings) in [
-        (NodeKind::Lossy, settings()),
-        (NodeKind::Cas, settings()),
-        (NodeKind::Cas, fenced(Fence::Identity)),
-        (NodeKind::Cas, fenced(Fence::Constant)),
-        (NodeKind::Cas, fenced(Fence::Random)),
-        (NodeKind::Cas, fenced(Fence::Fresh)),
-        (NodeKind::Keys, settings()),
-        (NodeKind::Keys, fenced(Fence::Fresh)),
-        (NodeKind::Locked, settings()),
-        (NodeKind::Locked, unfenced),
-        (NodeKind::Slots, settings()),
+        (BuiltIn::Lossy, settings()),
+        (BuiltIn::Cas, settings()),
+        (BuiltIn::Cas, fenced(Fence::Identity)),
+        (BuiltIn::Cas, fenced(Fence::Constant)),
+        (BuiltIn::Cas, fenced(Fence::Random)),
+        (BuiltIn::Cas, fenced(Fence::Fresh)),
+        (BuiltIn::Keys, settings()),
+        (BuiltIn::Keys, fenced(Fence::Fresh)),
+        (BuiltIn::Locked, settings()),
+        (BuiltIn::Locked, unfenced),
+        (BuiltIn::Slots, settings()),
     ] {
         assert_wrong(kind, &settings, Rule::Definition, 2);
     }
@@ -364,26 +353,26 @@ fn the_other_counters_are_wrong_on_some_sequentially_consistent_store() {
 
 #[test]
 fn the_classic_mistakes_are_refuted_on_maelstroms_store_too() {
-    assert_wrong(NodeKind::Lossy, &settings(), Rule::Maelstrom, 2);
-    assert_wrong(NodeKind::Cas, &settings(), Rule::Maelstrom, 2);
-    assert_wrong(NodeKind::Cas, &fenced(Fence::Identity), Rule::Maelstrom, 2);
-    assert_wrong(NodeKind::Keys, &settings(), Rule::Maelstrom, 2);
+    assert_wrong(BuiltIn::Lossy, &settings(), Rule::Maelstrom, 2);
+    assert_wrong(BuiltIn::Cas, &settings(), Rule::Maelstrom, 2);
+    assert_wrong(BuiltIn::Cas, &fenced(Fence::Identity), Rule::Maelstrom, 2);
+    assert_wrong(BuiltIn::Keys, &settings(), Rule::Maelstrom, 2);
     assert_wrong(
-        NodeKind::Slots,
+        BuiltIn::Slots,
         &without(Safeguard::Barrier),
         Rule::Maelstrom,
         2,
     );
     // The first write of the constant, and of a random number that is drawn again later, still moves the node to a
     // newer state.
-    assert_wrong(NodeKind::Cas, &fenced(Fence::Constant), Rule::Maelstrom, 3);
-    assert_wrong(NodeKind::Cas, &fenced(Fence::Random), Rule::Maelstrom, 3);
+    assert_wrong(BuiltIn::Cas, &fenced(Fence::Constant), Rule::Maelstrom, 3);
+    assert_wrong(BuiltIn::Cas, &fenced(Fence::Random), Rule::Maelstrom, 3);
 }
 
 #[test]
 fn an_identity_swap_may_succeed_on_an_old_state() {
     for rule in [Rule::Definition, Rule::Maelstrom] {
-        let found = counterexample(NodeKind::Cas, &fenced(Fence::Identity), rule, BOUNDS);
+        let found = counterexample(BuiltIn::Cas, &fenced(Fence::Identity), rule, BOUNDS);
         let swap = "key counter from 0 to 0, and seq-kv accepts, although n0 has already set it";
         assert!(
             found.story.iter().any(|sentence| sentence.contains(swap)),
@@ -401,12 +390,12 @@ fn unsupported_bounds_are_refused() {
             ..BOUNDS
         },
     ] {
-        let error = try_search(NodeKind::Cas, &settings(), Rule::Maelstrom, bounds).unwrap_err();
+        let error = try_search(BuiltIn::Cas, &settings(), Rule::Maelstrom, bounds).unwrap_err();
         assert!(error.to_string().contains("1 to 3 nodes and 2 to 8"));
     }
 
     let (verdict, stats) = run_search(
-        NodeKind::Chain,
+        BuiltIn::Chain,
         &settings(),
         Rule::Definition,
         Bounds {
@@ -426,14 +415,7 @@ fn a_search_that_gives_up_keeps_the_counterexample_that_it_has_found() {
             held: None,
         };
         let bounds = Bounds { states, ..BOUNDS };
-        search(
-            BuiltIn::Kind(NodeKind::Cas),
-            settings(),
-            seeds,
-            demands,
-            bounds,
-        )
-        .expect("the node can be searched")
+        search(BuiltIn::Cas, settings(), seeds, demands, bounds).expect("the node can be searched")
     };
 
     let (Verdict::Wrong(found), stats) = search_seeds(&[1], BOUNDS.states) else {

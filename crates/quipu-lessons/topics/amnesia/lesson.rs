@@ -1,7 +1,7 @@
 //! Nodes that lose their latest changes, and restart with the old ID or a new one.
 
 use quipu_harness::history::{NemesisKind, Options, Workload};
-use quipu_node::nodes::{NodeKind, Safeguard, Settings};
+use quipu_node::nodes::{BuiltIn, Safeguard, Settings};
 
 use crate::lab::{Lab, LessonError, built_in, built_in_with, describe, short_test};
 use crate::report::Report;
@@ -18,7 +18,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ..short_test()
     };
     let forgetful = built_in_with(
-        NodeKind::OrSet,
+        BuiltIn::OrSet,
         Settings {
             without: Some(Safeguard::Incarnation),
             ..Settings::default()
@@ -28,7 +28,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let old = lab.test("restart with the old ID", &forgetful, &options)?;
     let new = lab.test(
         "restart with a new incarnation",
-        &built_in(NodeKind::OrSet),
+        &built_in(BuiltIn::OrSet),
         &options,
     )?;
 

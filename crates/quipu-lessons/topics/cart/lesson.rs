@@ -1,7 +1,7 @@
 //! Three ways to merge a cart.
 
 use quipu_harness::history::{NemesisKind, Options, Workload};
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 
 use crate::lab::{Lab, LessonError, built_in, describe, short_test, toy};
 use crate::report::Report;
@@ -19,7 +19,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
 
     let newer = lab.test("keep the newer cart", &cart(CartMerge::NewerWins), &options)?;
     let union = lab.test("union of the carts", &cart(CartMerge::Union), &options)?;
-    let lines = lab.test("OR-Set of line items", &built_in(NodeKind::Cart), &options)?;
+    let lines = lab.test("OR-Set of line items", &built_in(BuiltIn::Cart), &options)?;
 
     let setup = format!(
         "{}, and cuts links between them. It fails if an added item is lost, or a removed one comes back.",

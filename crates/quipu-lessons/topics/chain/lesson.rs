@@ -1,7 +1,7 @@
 //! A swap of the sum with itself, and a swap that raises a version.
 
 use quipu_harness::history::{Options, SeqKv};
-use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, Settings};
 
 use crate::lab::{Lab, LessonError, WRONG_SUM, built_in, built_in_with, describe, short_test};
 use crate::report::Report;
@@ -13,7 +13,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ..usual.clone()
     };
     let identity = built_in_with(
-        NodeKind::Cas,
+        BuiltIn::Cas,
         Settings {
             fence: Fence::Identity,
             ..Settings::default()

@@ -1,7 +1,7 @@
 //! One key per node, with plain reads and with a fence.
 
 use quipu_harness::workload::is_stale_read;
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 
 use crate::lab::{Lab, LessonError, WRONG_SUM, built_in, describe, short_test};
 use crate::report::Report;
@@ -10,12 +10,12 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = short_test();
     let plain = lab.test(
         "one key per node, plain reads",
-        &built_in(NodeKind::Keys),
+        &built_in(BuiltIn::Keys),
         &options,
     )?;
     let fenced = lab.test(
         "one key per node, with a fence",
-        &built_in(NodeKind::Slots),
+        &built_in(BuiltIn::Slots),
         &options,
     )?;
 

@@ -1,7 +1,7 @@
 //! Registers in a sequentially consistent store and in a linearizable one.
 
 use quipu_harness::history::{Options, Workload};
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 
 use crate::lab::{Lab, LessonError, built_in, describe, short_test};
 use crate::report::{Extension, Report};
@@ -19,10 +19,10 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     };
     let stale = lab.test(
         "sequentially consistent store",
-        &built_in(NodeKind::StaleKv),
+        &built_in(BuiltIn::StaleKv),
         &options,
     )?;
-    let current = lab.test("linearizable store", &built_in(NodeKind::LinKv), &options)?;
+    let current = lab.test("linearizable store", &built_in(BuiltIn::LinKv), &options)?;
 
     let setup = format!(
         "{}. It fails if no order of the requests fits both their times and their values.",

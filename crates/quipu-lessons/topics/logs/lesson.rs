@@ -1,7 +1,7 @@
 //! Three ways to append to a log.
 
 use quipu_harness::history::{Options, Workload};
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 
 use crate::lab::{Lab, LessonError, built_in, describe, short_test};
 use crate::report::Report;
@@ -14,13 +14,13 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     };
     let written = lab.test(
         "read the log, and write it back",
-        &built_in(NodeKind::LossyKafka),
+        &built_in(BuiltIn::LossyKafka),
         &options,
     )?;
-    let swapped = lab.test("compare-and-swap", &built_in(NodeKind::Kafka), &options)?;
+    let swapped = lab.test("compare-and-swap", &built_in(BuiltIn::Kafka), &options)?;
     let owned = lab.test(
         "one node owns each log",
-        &built_in(NodeKind::OwnedKafka),
+        &built_in(BuiltIn::OwnedKafka),
         &options,
     )?;
 

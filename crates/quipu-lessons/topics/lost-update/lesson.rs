@@ -2,7 +2,7 @@
 
 use quipu_harness::history::Options;
 use quipu_harness::workload::is_lost_add;
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 
 use crate::lab::{Lab, LessonError, built_in, short_test, toy};
 use crate::report::Report;
@@ -18,7 +18,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         rate: 2.0,
         ..busy.clone()
     };
-    let lossy = built_in(NodeKind::Lossy);
+    let lossy = built_in(BuiltIn::Lossy);
     let in_memory = toy(|| Gossiping::in_rounds(OneNumber::default(), ROUND));
 
     let rarely = lab.test("read, add, write: 2 requests a second", &lossy, &quiet)?;

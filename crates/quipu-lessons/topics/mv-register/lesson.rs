@@ -1,7 +1,7 @@
 //! A last-writer-wins register and a multi-value register.
 
 use quipu_harness::history::{Options, Workload};
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 
 use crate::lab::{Lab, LessonError, built_in, describe, short_test, toy};
 use crate::report::Report;
@@ -17,7 +17,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let last = lab.test("last writer wins", &last_writer, &options)?;
     let siblings = lab.test(
         "keep siblings (MV-Register)",
-        &built_in(NodeKind::MvRegister),
+        &built_in(BuiltIn::MvRegister),
         &options,
     )?;
 

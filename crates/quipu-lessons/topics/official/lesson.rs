@@ -1,7 +1,7 @@
 //! The official test of challenge 4, on a flaky counter and two correct ones.
 
 use quipu_harness::history::{NemesisKind, Options};
-use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, Settings};
 
 use crate::lab::{Lab, LessonError, WRONG_SUM, built_in, built_in_with, describe, short_test};
 use crate::report::Report;
@@ -17,7 +17,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ..short_test()
     };
     let identity = built_in_with(
-        NodeKind::Cas,
+        BuiltIn::Cas,
         Settings {
             fence: Fence::Identity,
             ..Settings::default()
@@ -26,7 +26,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
 
     let flaky = lab.test("swap of the sum with itself", &identity, &options)?;
     let versioned = lab.test("versioned counter", &built_in(BuiltIn::Versioned), &options)?;
-    let replicated = lab.test("G-Counter", &built_in(NodeKind::Gossip), &options)?;
+    let replicated = lab.test("G-Counter", &built_in(BuiltIn::Gossip), &options)?;
 
     // The rule of three: after n passes, a failure rate above 3 / n is unlikely.
     let highest_rate = (3.0 / lab.seeds() as f64).min(1.0);

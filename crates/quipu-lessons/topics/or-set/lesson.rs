@@ -1,7 +1,7 @@
 //! A set that merges by union, and an OR-Set.
 
 use quipu_harness::history::{NemesisKind, Options, Workload};
-use quipu_node::nodes::{NodeKind, Safeguard, Settings};
+use quipu_node::nodes::{BuiltIn, Safeguard, Settings};
 
 use crate::lab::{Lab, LessonError, built_in, built_in_with, describe, short_test};
 use crate::report::Report;
@@ -15,7 +15,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ..short_test()
     };
     let forgetful = built_in_with(
-        NodeKind::OrSet,
+        BuiltIn::OrSet,
         Settings {
             without: Some(Safeguard::Context),
             ..Settings::default()
@@ -25,7 +25,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let union = lab.test("union", &forgetful, &options)?;
     let tagged = lab.test(
         "tags and a causal context (OR-Set)",
-        &built_in(NodeKind::OrSet),
+        &built_in(BuiltIn::OrSet),
         &options,
     )?;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quipu_node::nodes::{NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Settings};
 use quipu_node::{Node, Reply, Request, Rng, Value};
 use quipu_sim::{ClientReply, Distribution, Latency, NetworkConfig, Sim, SimConfig};
 
@@ -43,10 +43,10 @@ impl Method {
 
     fn node(self) -> Box<dyn Node> {
         match self {
-            Self::AnyNode | Self::Sticky => NodeKind::Gossip.build(&Settings::default()),
+            Self::AnyNode | Self::Sticky => BuiltIn::Gossip.build(&Settings::default()),
             Self::Token => Box::new(TokenCounter::default()),
             Self::Synchronous => Box::new(Synchronous::default()),
-            Self::Linearizable => NodeKind::Chain.build(&Settings::default()),
+            Self::Linearizable => BuiltIn::Chain.build(&Settings::default()),
         }
     }
 }

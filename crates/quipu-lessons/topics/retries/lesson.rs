@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quipu_harness::history::Options;
-use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, Settings};
 
 use crate::lab::{Lab, LessonError, built_in, built_in_with, describe, short_test};
 use crate::report::Report;
@@ -21,8 +21,8 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         question_timeout: Duration::from_millis(300),
         ..Settings::default()
     };
-    let blind = built_in_with(NodeKind::Cas, settings(true));
-    let honest = built_in_with(NodeKind::Cas, settings(false));
+    let blind = built_in_with(BuiltIn::Cas, settings(true));
+    let honest = built_in_with(BuiltIn::Cas, settings(false));
     let numbered = built_in(BuiltIn::Versioned);
 
     let again = lab.test("after a timeout, add again", &blind, &options)?;

@@ -2,7 +2,7 @@
 
 use quipu_harness::history::Options;
 use quipu_harness::workload::is_stale_read;
-use quipu_node::nodes::{Fence, NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, Settings};
 
 use crate::lab::{Lab, LessonError, WRONG_SUM, built_in, built_in_with, describe, short_test};
 use crate::report::Report;
@@ -16,9 +16,9 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         quiet_time: 600.0,
         ..short_test()
     };
-    let plain = built_in(NodeKind::Cas);
+    let plain = built_in(BuiltIn::Cas);
     let fenced = built_in_with(
-        NodeKind::Cas,
+        BuiltIn::Cas,
         Settings {
             fence: Fence::Fresh,
             ..Settings::default()

@@ -1,7 +1,7 @@
 //! Sales that check the local count, and sales from escrow.
 
 use quipu_harness::history::{NemesisKind, Options, Workload};
-use quipu_node::nodes::{NodeKind, Safeguard, Settings};
+use quipu_node::nodes::{BuiltIn, Safeguard, Settings};
 
 use crate::lab::{Lab, LessonError, built_in, built_in_with, describe, short_test};
 use crate::report::{Extension, Report};
@@ -22,7 +22,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ..short_test()
     };
     let unguarded = built_in_with(
-        NodeKind::BoundedCounter,
+        BuiltIn::BoundedCounter,
         Settings {
             without: Some(Safeguard::Escrow),
             ..Settings::default()
@@ -34,7 +34,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         &unguarded,
         &options,
     )?;
-    let escrow = lab.test("escrow", &built_in(NodeKind::BoundedCounter), &options)?;
+    let escrow = lab.test("escrow", &built_in(BuiltIn::BoundedCounter), &options)?;
 
     let setup = format!(
         "{}, with partitions. It fails if more is sold than was in stock.",

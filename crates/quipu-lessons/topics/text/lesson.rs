@@ -1,7 +1,7 @@
 //! Edits that name a position, and edits that name a character.
 
 use quipu_harness::history::{Options, Workload};
-use quipu_node::nodes::{NodeKind, Safeguard, Settings};
+use quipu_node::nodes::{BuiltIn, Safeguard, Settings};
 
 use crate::lab::{Lab, LessonError, built_in, built_in_with, describe, short_test};
 use crate::report::Report;
@@ -15,7 +15,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ..short_test()
     };
     let by_position = built_in_with(
-        NodeKind::Text,
+        BuiltIn::Text,
         Settings {
             without: Some(Safeguard::Origins),
             ..Settings::default()
@@ -25,7 +25,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let positions = lab.test("edits by position", &by_position, &options)?;
     let ids = lab.test(
         "a tree of characters with IDs",
-        &built_in(NodeKind::Text),
+        &built_in(BuiltIn::Text),
         &options,
     )?;
 

@@ -1,7 +1,7 @@
 //! Transactions that run side by side, under two isolation levels, and transactions by compare-and-swap.
 
 use quipu_harness::history::{Options, Workload};
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 
 use crate::lab::{Lab, LessonError, built_in, describe, short_test};
 use crate::report::Report;
@@ -13,7 +13,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ..short_test()
     };
     let (serializable, committed) = (checked_for("serializable"), checked_for("read-committed"));
-    let uncoordinated = built_in(NodeKind::Txn);
+    let uncoordinated = built_in(BuiltIn::Txn);
 
     let skewed = lab.test(
         "no coordination, tested as serializable",
@@ -27,7 +27,7 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
     )?;
     let swapped = lab.test(
         "compare-and-swap, tested as serializable",
-        &built_in(NodeKind::LinTxn),
+        &built_in(BuiltIn::LinTxn),
         &serializable,
     )?;
 

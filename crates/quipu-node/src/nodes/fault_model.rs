@@ -1,10 +1,9 @@
 //! The faults that each built-in node tolerates, and the place of its state.
 //!
-//! The harness's test `fault_models` checks every declaration in both directions, and generates the manual's table.
+//! The test `fault_models` of `quipu` checks every declaration in both directions, and generates the manual's table.
 
 use super::built_in::BuiltIn;
 use super::counters::Fence;
-use super::kind::NodeKind;
 use super::settings::{Safeguard, Settings};
 
 /// A kind of fault that a node may have to tolerate.
@@ -85,20 +84,64 @@ impl BuiltIn {
     /// The node's fault model with these settings. `None` if they remove a safeguard: [`Settings::without`],
     /// [`Settings::blind_retry`], or no [`Settings::fencing`].
     pub fn fault_model(self, settings: &Settings) -> Option<FaultModel> {
+        use FaultKind::{Adversary, Delay, Duplicate, Kill};
+        use FaultModel::{AllExcept, Broken};
+
         if settings.without.is_some() || settings.blind_retry || !settings.fencing {
             return None;
         }
 
+        let stale = "reads are stale";
+        let undone = "a late write undoes adds";
+        let is_fenced = settings.fence == Fence::Fresh;
+
         Some(match self {
-            Self::Kind(kind) => fault_model(kind, settings),
-            Self::LeaderLossy => FaultModel::Broken("loses adds"),
-            Self::Leader
+            Self::Broadcast | Self::GSet | Self::Gossip if !settings.durable => {
+                AllExcept(vec![(Kill, "loses changes that only killed nodes had")])
+            }
+            Self::Cas if is_fenced => {
+                AllExcept(vec![(Duplicate, "counts an add twice"), (Adversary, stale)])
+            }
+            Self::Keys if is_fenced => AllExcept(vec![
+                (Delay, undone),
+                (Duplicate, undone),
+                (Adversary, stale),
+            ]),
+            Self::Locked | Self::Slots => AllExcept(vec![(Adversary, stale)]),
+
+            Self::Cas | Self::Keys | Self::StaleKv => Broken(stale),
+            Self::Lossy | Self::LeaderLossy => Broken("loses adds"),
+            Self::LossyKafka => Broken("loses messages"),
+            Self::OwnedKafka => {
+                Broken("does not share committed offsets, which `--strict` requires")
+            }
+            Self::DirtyTxn => Broken("shows the writes of aborted transactions"),
+
+            Self::Echo
+            | Self::UniqueIds
+            | Self::Broadcast
+            | Self::GSet
+            | Self::OrSet
+            | Self::MvRegister
+            | Self::Cart
+            | Self::BoundedCounter
+            | Self::Text
+            | Self::LinKv
+            | Self::Kafka
+            | Self::LinTxn
+            | Self::StaleTxn
+            | Self::Txn
+            | Self::Chain
+            | Self::Gossip
+            | Self::Store
+            | Self::StoreSet
+            | Self::Leader
             | Self::LeaderCas
             | Self::LeaderLock
             | Self::Quorum
             | Self::FullState
             | Self::ReplicatedKafka
-            | Self::Versioned => FaultModel::AllExcept(Vec::new()),
+            | Self::Versioned => AllExcept(Vec::new()),
         })
     }
 
@@ -106,18 +149,49 @@ impl BuiltIn {
     /// serializable.
     pub const fn consistency_model(self) -> Option<&'static str> {
         match self {
-            Self::Kind(NodeKind::StaleTxn) => Some("serializable"),
-            Self::Kind(NodeKind::Txn) => Some("read-atomic"),
-            Self::Kind(NodeKind::DirtyTxn) => Some("read-committed"),
+            Self::StaleTxn => Some("serializable"),
+            Self::Txn => Some("read-atomic"),
+            Self::DirtyTxn => Some("read-committed"),
             _ => None,
         }
     }
 
     /// The place of the node's state with these settings.
     pub fn storage(self, settings: &Settings) -> Storage {
+        let disk_if = |persists| {
+            if persists {
+                Storage::Disk
+            } else {
+                Storage::Memory
+            }
+        };
+
         match self {
-            Self::Kind(kind) => storage(kind, settings),
-            Self::Versioned => Storage::Service,
+            Self::Echo | Self::UniqueIds => Storage::Stateless,
+            Self::Broadcast | Self::GSet | Self::Gossip => disk_if(settings.durable),
+            Self::OrSet
+            | Self::MvRegister
+            | Self::Cart
+            | Self::BoundedCounter
+            | Self::Text
+            | Self::OwnedKafka
+            | Self::Txn
+            | Self::DirtyTxn
+            | Self::Store
+            | Self::StoreSet => disk_if(settings.has(Safeguard::Incarnation)),
+            Self::LinKv
+            | Self::StaleKv
+            | Self::Kafka
+            | Self::LossyKafka
+            | Self::LinTxn
+            | Self::StaleTxn
+            | Self::Lossy
+            | Self::Cas
+            | Self::Keys
+            | Self::Locked
+            | Self::Slots
+            | Self::Chain
+            | Self::Versioned => Storage::Service,
             Self::Leader
             | Self::LeaderCas
             | Self::LeaderLock
@@ -126,93 +200,5 @@ impl BuiltIn {
             | Self::FullState
             | Self::ReplicatedKafka => Storage::Disk,
         }
-    }
-}
-
-fn fault_model(kind: NodeKind, settings: &Settings) -> FaultModel {
-    use FaultKind::{Adversary, Delay, Duplicate, Kill};
-    use FaultModel::{AllExcept, Broken};
-
-    let stale = "reads are stale";
-    let undone = "a late write undoes adds";
-    let is_fenced = settings.fence == Fence::Fresh;
-
-    match kind {
-        NodeKind::Broadcast | NodeKind::GSet | NodeKind::Gossip if !settings.durable => {
-            AllExcept(vec![(Kill, "loses changes that only killed nodes had")])
-        }
-        NodeKind::Cas if is_fenced => {
-            AllExcept(vec![(Duplicate, "counts an add twice"), (Adversary, stale)])
-        }
-        NodeKind::Keys if is_fenced => AllExcept(vec![
-            (Delay, undone),
-            (Duplicate, undone),
-            (Adversary, stale),
-        ]),
-        NodeKind::Locked | NodeKind::Slots => AllExcept(vec![(Adversary, stale)]),
-
-        NodeKind::Cas | NodeKind::Keys | NodeKind::StaleKv => Broken(stale),
-        NodeKind::Lossy => Broken("loses adds"),
-        NodeKind::LossyKafka => Broken("loses messages"),
-        NodeKind::OwnedKafka => {
-            Broken("does not share committed offsets, which `--strict` requires")
-        }
-        NodeKind::DirtyTxn => Broken("shows the writes of aborted transactions"),
-
-        NodeKind::Echo
-        | NodeKind::UniqueIds
-        | NodeKind::Broadcast
-        | NodeKind::GSet
-        | NodeKind::OrSet
-        | NodeKind::MvRegister
-        | NodeKind::Cart
-        | NodeKind::BoundedCounter
-        | NodeKind::Text
-        | NodeKind::LinKv
-        | NodeKind::Kafka
-        | NodeKind::LinTxn
-        | NodeKind::StaleTxn
-        | NodeKind::Txn
-        | NodeKind::Chain
-        | NodeKind::Gossip
-        | NodeKind::Store
-        | NodeKind::StoreSet => AllExcept(Vec::new()),
-    }
-}
-
-fn storage(kind: NodeKind, settings: &Settings) -> Storage {
-    let disk_if = |persists| {
-        if persists {
-            Storage::Disk
-        } else {
-            Storage::Memory
-        }
-    };
-
-    match kind {
-        NodeKind::Echo | NodeKind::UniqueIds => Storage::Stateless,
-        NodeKind::Broadcast | NodeKind::GSet | NodeKind::Gossip => disk_if(settings.durable),
-        NodeKind::OrSet
-        | NodeKind::MvRegister
-        | NodeKind::Cart
-        | NodeKind::BoundedCounter
-        | NodeKind::Text
-        | NodeKind::OwnedKafka
-        | NodeKind::Txn
-        | NodeKind::DirtyTxn
-        | NodeKind::Store
-        | NodeKind::StoreSet => disk_if(settings.has(Safeguard::Incarnation)),
-        NodeKind::LinKv
-        | NodeKind::StaleKv
-        | NodeKind::Kafka
-        | NodeKind::LossyKafka
-        | NodeKind::LinTxn
-        | NodeKind::StaleTxn
-        | NodeKind::Lossy
-        | NodeKind::Cas
-        | NodeKind::Keys
-        | NodeKind::Locked
-        | NodeKind::Slots
-        | NodeKind::Chain => Storage::Service,
     }
 }

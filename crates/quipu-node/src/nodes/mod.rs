@@ -12,7 +12,6 @@ mod elements;
 mod failure;
 mod fault_model;
 mod g_set;
-mod kind;
 mod logs;
 mod mv_register;
 mod or_set;
@@ -21,8 +20,6 @@ mod per_request;
 mod registers;
 mod replica;
 mod settings;
-#[cfg(feature = "store")]
-mod store;
 mod text;
 mod text_by_index;
 mod transaction_log;
@@ -40,7 +37,6 @@ pub use counters::{
 pub use echo::Echo;
 pub use fault_model::{FaultKind, FaultModel, Storage};
 pub use g_set::GSetNode;
-pub use kind::NodeKind;
 pub use logs::logs;
 pub use mv_register::MvRegisterNode;
 pub use or_set::OrSetNode;
@@ -48,14 +44,7 @@ pub use owned_logs::OwnedLogs;
 pub use per_request::{Call, PerRequest};
 pub use registers::registers;
 pub use settings::{Safeguard, Settings, UnknownName};
-#[cfg(feature = "store")]
-pub use store::StoreNode;
 pub use text::TextNode;
 pub use transaction_log::TransactionLog;
 pub use transactions::transactions;
 pub use unique_ids::UniqueIds;
-
-/// The older name of [`Safeguard`]. Use that name in new code.
-// `use Remedy::*` does not work through a type alias, so this is a re-export, which cannot be deprecated.
-#[doc(no_inline)]
-pub use self::Safeguard as Remedy;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quipu_node::nodes::{BuiltIn, Call, Fence, NodeKind, PerRequest, Safeguard, Settings};
+use quipu_node::nodes::{BuiltIn, Call, Fence, PerRequest, Safeguard, Settings};
 use quipu_node::{
     Answer, Effect, Event, Identity, Kv, KvClient, KvError, NodeHost, NodeId, PendingRpcs, Reply,
     ReplyTo, Request, Rng, RpcId, Service, Time, Value, all,
@@ -201,11 +201,7 @@ fn equal_seeds_give_equal_draws_and_a_fork_does_not_advance_its_parent() {
 
 #[test]
 fn names_round_trip_and_the_error_for_an_unknown_name_lists_the_valid_ones() {
-    for kind in NodeKind::ALL {
-        assert_eq!(kind.name().parse(), Ok(kind));
-        assert_eq!(kind.name().parse(), Ok(BuiltIn::Kind(kind)));
-    }
-    for kind in BuiltIn::all() {
+    for kind in BuiltIn::ALL {
         assert_eq!(kind.name().parse(), Ok(kind));
         assert!(!kind.serves().is_empty());
         kind.build(&Settings::default());
@@ -219,7 +215,7 @@ fn names_round_trip_and_the_error_for_an_unknown_name_lists_the_valid_ones() {
     for service in Service::ALL {
         assert_eq!(Service::from_name(service.name()), Some(service));
     }
-    let error = "chian".parse::<NodeKind>().unwrap_err().to_string();
+    let error = "chian".parse::<BuiltIn>().unwrap_err().to_string();
     assert!(
         error.contains("`chian`") && error.contains("slots, chain"),
         "{error}"

@@ -1,7 +1,5 @@
 //! The integration tests of `quipu-node`, in one program because each program costs compile and link time.
 
 mod contract;
-mod hostile;
-mod old_names;
 mod one_node;
 mod peers;

@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quipu_node::nodes::{BuiltIn, LeaderMessage, NodeKind, Safeguard, Settings};
+use quipu_node::nodes::{BuiltIn, LeaderMessage, Safeguard, Settings};
 use quipu_node::{
     Answer, Effect, ErrorKind, Event, Identity, KvError, KvRequest, NodeHost, NodeId, PendingRpcs,
     REPLY_WITHIN, Record, Reply, ReplyTo, Request, Rng, RpcId, Time, Timer, Value,
 };
 
-const OVER_A_STORE: [NodeKind; 6] = [
-    NodeKind::Lossy,
-    NodeKind::Cas,
-    NodeKind::Keys,
-    NodeKind::Locked,
-    NodeKind::Slots,
-    NodeKind::Chain,
+const OVER_A_STORE: [BuiltIn; 6] = [
+    BuiltIn::Lossy,
+    BuiltIn::Cas,
+    BuiltIn::Keys,
+    BuiltIn::Locked,
+    BuiltIn::Slots,
+    BuiltIn::Chain,
 ];
 
 /// The network's current treatment of RPCs about the counter's own key.
@@ -46,12 +46,12 @@ struct World {
 
 impl World {
     /// A cluster of one node.
-    fn new(kind: NodeKind) -> Self {
+    fn new(kind: BuiltIn) -> Self {
         Self::in_cluster("n0", &["n0"], kind, &Settings::default())
     }
 
     /// One node of a cluster. The others never answer it.
-    fn in_cluster(me: &str, nodes: &[&str], kind: NodeKind, settings: &Settings) -> Self {
+    fn in_cluster(me: &str, nodes: &[&str], kind: BuiltIn, settings: &Settings) -> Self {
         let nodes = nodes.iter().map(|node| NodeId::new(*node)).collect();
         let identity = Identity {
             me: NodeId::new(me),
@@ -216,9 +216,9 @@ impl World {
 #[test]
 fn a_rejected_duplicate_swap_causes_neither_a_double_add_nor_a_definite_error() {
     for (kind, key, reliable_again_at) in [
-        (NodeKind::Chain, "chain", 5000),
-        (NodeKind::Slots, "slot-n0", 5000),
-        (NodeKind::Locked, "counter", 7400),
+        (BuiltIn::Chain, "chain", 5000),
+        (BuiltIn::Slots, "slot-n0", 5000),
+        (BuiltIn::Locked, "counter", 7400),
     ] {
         let mut world = World::new(kind);
         world.key = key;
@@ -302,7 +302,7 @@ fn a_malformed_stored_value_causes_an_error_reply() {
 fn an_add_beyond_64_bits_counts_exactly_or_fails_definitely() {
     let max = i128::from(i64::MAX);
     for kind in OVER_A_STORE {
-        let is_exact = matches!(kind, NodeKind::Slots | NodeKind::Chain);
+        let is_exact = matches!(kind, BuiltIn::Slots | BuiltIn::Chain);
         let mut world = World::new(kind);
         assert_eq!(world.reply_to(Request::Add(i64::MAX)), Reply::AddOk);
         match world.reply_to(Request::Add(i64::MAX)) {
@@ -325,7 +325,7 @@ fn an_add_beyond_64_bits_counts_exactly_or_fails_definitely() {
 #[test]
 fn without_floors_the_reads_of_slots_go_backwards_where_the_store_does() {
     let slots = |me: &str, settings: &Settings| {
-        World::in_cluster(me, &["n0", "n1"], NodeKind::Slots, settings)
+        World::in_cluster(me, &["n0", "n1"], BuiltIn::Slots, settings)
     };
     let mut writer = slots("n1", &Settings::default());
     writer.reply_to(Request::Add(5));
@@ -509,7 +509,7 @@ fn a_leader_recovers_records_that_name_no_operation() {
 
 #[test]
 fn an_add_that_timed_out_reaches_the_store_without_a_further_request() {
-    for (kind, key) in [(NodeKind::Chain, "chain"), (NodeKind::Slots, "slot-n0")] {
+    for (kind, key) in [(BuiltIn::Chain, "chain"), (BuiltIn::Slots, "slot-n0")] {
         let mut world = World::new(kind);
         world.key = key;
         world.behaviour = Behaviour::Silent;

@@ -19,7 +19,6 @@ mod restore;
 mod serve;
 mod sites;
 mod split;
-#[expect(unreachable_pub, reason = "`quipu-node` exports the node of this file")]
 mod store_node;
 mod testing;
 mod token;
@@ -42,7 +41,7 @@ pub(crate) use token::TokenCommand;
 
 use quipu_admin::AdminError;
 use quipu_node::Node;
-use quipu_node::nodes::{BuiltIn, NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Settings};
 
 use crate::exit::Exit;
 use store_node::{Serves, StoreNode};
@@ -58,11 +57,11 @@ pub(crate) const fn require(_usage: &str) -> Result<(), Exit> {
     Ok(())
 }
 
-/// Creates a built-in node. Unlike [`BuiltIn::build`], it has `store` and `store-set` without a feature of `quipu-node`.
-pub(crate) fn build_node(node: BuiltIn, settings: &Settings) -> Box<dyn Node> {
+/// Creates any built-in node, including `store` and `store-set`, which [`BuiltIn::build`] lacks.
+pub fn build_node(node: BuiltIn, settings: &Settings) -> Box<dyn Node> {
     match node {
-        BuiltIn::Kind(NodeKind::Store) => Box::new(StoreNode::new(settings, Serves::Counter)),
-        BuiltIn::Kind(NodeKind::StoreSet) => Box::new(StoreNode::new(settings, Serves::Set)),
+        BuiltIn::Store => Box::new(StoreNode::new(settings, Serves::Counter)),
+        BuiltIn::StoreSet => Box::new(StoreNode::new(settings, Serves::Set)),
         other => other.build(settings),
     }
 }

@@ -151,7 +151,6 @@ fn several_tests_in_a_row_continue_with_the_next_seed_and_stop_at_the_first_fail
     );
 }
 
-/// Plain `cargo test` builds `quipu-node` without its feature `store`, so this tests the program's own nodes.
 #[test]
 #[cfg(feature = "server")]
 fn the_nodes_with_the_servers_store_survive_partitions_and_kills() {

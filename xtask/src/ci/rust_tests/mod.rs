@@ -15,7 +15,7 @@ use super::failures;
 use crate::command::{cargo, compiled_files, cores, run};
 use crate::shared_job::SharedJob;
 use crate::tools::{NEXTEST, path_with_tools};
-use crate::tree::{self, WORKSPACE};
+use crate::tree;
 use groups::Group;
 
 /// The environment variable that optimizes the libraries under test. Every build of these tests must set it, or
@@ -141,8 +141,8 @@ fn nextest(root: &Path, threads_per_core: usize) -> Result<Command> {
             "run",
             "--show-progress=none",
             "--cargo-profile=dev",
+            "--workspace",
         ])
-        .args(WORKSPACE)
         .arg(format!("--test-threads={}", threads_per_core * cores()))
         .env(WRAPPER.0, WRAPPER.1)
         .env("PATH", path_with_tools(root)?);
@@ -164,8 +164,7 @@ pub(crate) fn runner_without_timeout(root: &Path, program: &str) -> Result<Comma
 pub(crate) fn cargo_test(root: &Path) -> Command {
     let mut command = cargo(root);
     command
-        .args(["test", "--profile=dev"])
-        .args(WORKSPACE)
+        .args(["test", "--profile=dev", "--workspace"])
         .env(WRAPPER.0, WRAPPER.1);
     command
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quipu_node::nodes::{NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Settings};
 
 use super::sample::save_if_asked;
 use super::*;
@@ -12,7 +12,7 @@ use crate::history::{NemesisKind, Options, Plan};
 use crate::run::{simulate, world_seed};
 use crate::world::MakeNode;
 
-fn page_of(node: NodeKind, options: &Options, plan: &Plan) -> PageData {
+fn page_of(node: BuiltIn, options: &Options, plan: &Plan) -> PageData {
     let make: MakeNode = Arc::new(move || node.build(&Settings::default()));
     let (run, checked) = simulate(options, plan, world_seed(options.seed), &make, true).unwrap();
     let story = if run.history.len() < 12 {
@@ -41,7 +41,7 @@ fn a_real_run_with_faults_fills_its_page() {
         seed: 3,
         ..Options::default()
     };
-    let data = page_of(NodeKind::Cas, &options, &Plan::Random);
+    let data = page_of(BuiltIn::Cas, &options, &Plan::Random);
     assert!(!data.operations.is_empty() && !data.faults.is_empty() && !data.messages.is_empty());
     save_if_asked("real.html", &render(&data));
 }
@@ -66,7 +66,7 @@ fn the_shrunk_real_failure_has_a_picture_with_the_old_state_in_it() {
     };
     let failing = (0..200).find_map(|seed| {
         let data = page_of(
-            NodeKind::Cas,
+            BuiltIn::Cas,
             &Options {
                 seed,
                 ..options.clone()

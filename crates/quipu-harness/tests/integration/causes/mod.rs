@@ -18,7 +18,7 @@ use quipu_harness::history::{
 };
 use quipu_harness::run::{confirm, simulate, world_seed};
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::{Fence, NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, Settings};
 use quipu_node::{
     Answer, Cx, Event, KvRequest, LogReply, LogRequest, MicroKind, MicroOperation, Node, NodeId,
     PeerMessage, Reply, ReplyTo, Request, RpcId, Service, Value,
@@ -35,7 +35,7 @@ fn counter_options() -> Options {
     }
 }
 
-fn built_in(kind: NodeKind, change: impl FnOnce(&mut Settings)) -> MakeNode {
+fn built_in(kind: BuiltIn, change: impl FnOnce(&mut Settings)) -> MakeNode {
     let mut settings = Settings::default();
     change(&mut settings);
     Arc::new(move || kind.build(&settings))
@@ -86,7 +86,7 @@ fn assert_first_causes(
 #[test]
 #[ignore = "slow: many seeds"]
 fn a_stale_read_is_named_with_the_change_that_it_missed() {
-    let cas = built_in(NodeKind::Cas, |_| {});
+    let cas = built_in(BuiltIn::Cas, |_| {});
     let found = assert_first_causes(
         &cas,
         &counter_options(),
@@ -103,7 +103,7 @@ fn a_stale_read_is_named_with_the_change_that_it_missed() {
             .all(|cause| cause.message.is_some() && cause.evidence.len() >= 4)
     );
 
-    let identity = built_in(NodeKind::Cas, |settings| settings.fence = Fence::Identity);
+    let identity = built_in(BuiltIn::Cas, |settings| settings.fence = Fence::Identity);
     assert_first_causes(
         &identity,
         &counter_options(),
@@ -111,14 +111,14 @@ fn a_stale_read_is_named_with_the_change_that_it_missed() {
         "fences",
     );
 
-    let constant = built_in(NodeKind::Cas, |settings| settings.fence = Fence::Constant);
+    let constant = built_in(BuiltIn::Cas, |settings| settings.fence = Fence::Constant);
     let short = Options {
         time_limit: 1,
         ..counter_options()
     };
     assert_first_causes(&constant, &short, CauseKind::StaleAnswer, "fences");
 
-    let keys = built_in(NodeKind::Keys, |_| {});
+    let keys = built_in(BuiltIn::Keys, |_| {});
     let found = assert_first_causes(
         &keys,
         &counter_options(),
@@ -148,7 +148,7 @@ fn a_stale_read_is_named_with_the_change_that_it_missed() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn an_overwritten_change_is_named_and_all_losses_add_up() {
-    let lossy = built_in(NodeKind::Lossy, |_| {});
+    let lossy = built_in(BuiltIn::Lossy, |_| {});
     let found = assert_first_causes(
         &lossy,
         &counter_options(),
@@ -259,7 +259,7 @@ fn a_merge_by_the_absolute_value_is_named_and_is_not_a_rounding_error() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn an_add_that_was_carried_out_twice_is_named_with_the_lost_answer() {
-    let retrying = built_in(NodeKind::Cas, |settings| {
+    let retrying = built_in(BuiltIn::Cas, |settings| {
         settings.fence = Fence::Fresh;
         settings.blind_retry = true;
         settings.question_timeout = Duration::from_millis(300);
@@ -280,7 +280,7 @@ fn an_add_that_was_carried_out_twice_is_named_with_the_lost_answer() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn an_update_that_a_killed_node_had_not_sent_is_named() {
-    let gossip = built_in(NodeKind::Gossip, |_| {});
+    let gossip = built_in(BuiltIn::Gossip, |_| {});
     let kills = Options {
         nemesis: vec![NemesisKind::Kill],
         nemesis_interval: 1.0,
@@ -304,7 +304,7 @@ fn an_update_that_a_killed_node_had_not_sent_is_named() {
         workload: Workload::GSet,
         ..kills
     };
-    let set = built_in(NodeKind::GSet, |_| {});
+    let set = built_in(BuiltIn::GSet, |_| {});
     let runs = (0..20).map(|seed| {
         let options = Options {
             seed,
@@ -559,7 +559,7 @@ fn a_register_read_from_an_old_state_is_explained() {
         workload: Workload::LinKv,
         ..counter_options()
     };
-    let mut found = causes_of_failed_runs(&built_in(NodeKind::StaleKv, |_| {}), &options).concat();
+    let mut found = causes_of_failed_runs(&built_in(BuiltIn::StaleKv, |_| {}), &options).concat();
     found.retain(|cause| cause.kind != CauseKind::Unexplained);
     assert!(found.len() >= 3, "{found:?}");
     for cause in &found {
@@ -579,7 +579,7 @@ fn a_message_that_another_node_overwrote_is_named() {
         ..counter_options()
     };
     let found = assert_first_causes(
-        &built_in(NodeKind::LossyKafka, |_| {}),
+        &built_in(BuiltIn::LossyKafka, |_| {}),
         &options,
         CauseKind::LostUpdate,
         "logs",
@@ -601,7 +601,7 @@ fn anomalies_of_transactions_are_explained() {
         ..counter_options()
     };
     let kept = assert_first_causes(
-        &built_in(NodeKind::DirtyTxn, |_| {}),
+        &built_in(BuiltIn::DirtyTxn, |_| {}),
         &options,
         CauseKind::NotUndone,
         "transactions",
@@ -612,7 +612,7 @@ fn anomalies_of_transactions_are_explained() {
         consistency_models: "strict-serializable".parse().unwrap(),
         ..options
     };
-    let old = causes_of_failed_runs(&built_in(NodeKind::StaleTxn, |_| {}), &options);
+    let old = causes_of_failed_runs(&built_in(BuiltIn::StaleTxn, |_| {}), &options);
     for cause in old.iter().flatten() {
         assert_eq!(
             (cause.kind, cause.lesson),
@@ -773,7 +773,7 @@ fn a_commit_that_replaces_the_offsets_of_other_logs_is_named() {
         _ => Break(Reply::Log(LogReply::OffsetsCommitted)),
     };
 
-    let logs = built_in(NodeKind::OwnedKafka, |_| {});
+    let logs = built_in(BuiltIn::OwnedKafka, |_| {});
     let commits = scripted(script);
     let make: MakeNode = Arc::new(move || {
         Box::new(SeparateCommits {

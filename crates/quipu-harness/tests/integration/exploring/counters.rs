@@ -3,23 +3,23 @@
 use quipu_harness::history::{Answer, NemesisKind, Options, Plan, Run, SeqKv, Workload};
 use quipu_harness::run::simulate;
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, Settings};
 
 use crate::exploring::{
     assert_caught, assert_right, challenge_options, explore_seeds, explore_until, lossy_links,
     node, node_with, shortest,
 };
 
-const OVER_A_STORE: [NodeKind; 6] = [
-    NodeKind::Lossy,
-    NodeKind::Cas,
-    NodeKind::Keys,
-    NodeKind::Locked,
-    NodeKind::Slots,
-    NodeKind::Chain,
+const OVER_A_STORE: [BuiltIn; 6] = [
+    BuiltIn::Lossy,
+    BuiltIn::Cas,
+    BuiltIn::Keys,
+    BuiltIn::Locked,
+    BuiltIn::Slots,
+    BuiltIn::Chain,
 ];
 
-fn fenced(kind: NodeKind, fence: Fence) -> MakeNode {
+fn fenced(kind: BuiltIn, fence: Fence) -> MakeNode {
     node_with(
         kind,
         Settings {
@@ -43,7 +43,7 @@ fn the_right_counters_survive_partitions() {
         nemesis: vec![NemesisKind::Partition],
         ..challenge_options()
     };
-    for kind in [NodeKind::Chain, NodeKind::Slots, NodeKind::Gossip] {
+    for kind in [BuiltIn::Chain, BuiltIn::Slots, BuiltIn::Gossip] {
         assert_right(&options, kind, 15);
         assert_right(
             &Options {
@@ -59,7 +59,7 @@ fn the_right_counters_survive_partitions() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn the_right_counters_survive_loss_and_duplication_on_links_to_peers_and_store() {
-    for kind in [NodeKind::Chain, NodeKind::Slots, NodeKind::Gossip] {
+    for kind in [BuiltIn::Chain, BuiltIn::Slots, BuiltIn::Gossip] {
         assert_right(&lossy_links(), kind, 15);
     }
 }
@@ -71,7 +71,7 @@ fn counters_whose_state_is_in_the_store_survive_kills() {
         nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
         ..challenge_options()
     };
-    for kind in [NodeKind::Chain, NodeKind::Slots] {
+    for kind in [BuiltIn::Chain, BuiltIn::Slots] {
         assert_right(&options, kind, 15);
     }
 }
@@ -83,10 +83,10 @@ fn a_killed_gossip_node_loses_adds_unless_they_were_durable() {
         nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
         ..challenge_options()
     };
-    assert_caught(&options, &node(NodeKind::Gossip), 60, "lost updates");
+    assert_caught(&options, &node(BuiltIn::Gossip), 60, "lost updates");
 
     let durable = node_with(
-        NodeKind::Gossip,
+        BuiltIn::Gossip,
         Settings {
             durable: true,
             ..Settings::default()
@@ -118,11 +118,7 @@ fn counters_at_a_leader_lose_nothing_under_any_fault_unless_they_only_read_and_w
         ..lossy_links()
     };
     let right = [BuiltIn::Leader, BuiltIn::LeaderLock, BuiltIn::Quorum];
-    let replicated = [
-        BuiltIn::FullState,
-        NodeKind::Gossip.into(),
-        NodeKind::BoundedCounter.into(),
-    ];
+    let replicated = [BuiltIn::FullState, BuiltIn::Gossip, BuiltIn::BoundedCounter];
 
     for workload in [Workload::GCounter, Workload::Counters] {
         let mut kinds = right.to_vec();
@@ -165,24 +161,24 @@ fn chain_and_gossip_are_right_on_every_sequentially_consistent_store() {
             seq_kv,
             ..challenge_options()
         };
-        assert_right(&options, NodeKind::Chain, 20);
-        assert_right(&options, NodeKind::Gossip, 10);
+        assert_right(&options, BuiltIn::Chain, 20);
+        assert_right(&options, BuiltIn::Gossip, 10);
     }
 }
 
 #[test]
 #[ignore = "slow: many seeds"]
 fn the_adversary_catches_counters_that_rely_on_maelstroms_store() {
-    assert_caught(&adversary(), &node(NodeKind::Slots), 60, "stale");
-    assert_caught(&adversary(), &node(NodeKind::Locked), 120, "stale");
+    assert_caught(&adversary(), &node(BuiltIn::Slots), 60, "stale");
+    assert_caught(&adversary(), &node(BuiltIn::Locked), 120, "stale");
     for fence in [
         Fence::Fresh,
         Fence::Identity,
         Fence::Constant,
         Fence::Random,
     ] {
-        assert_caught(&adversary(), &fenced(NodeKind::Cas, fence), 10, "stale");
-        assert_caught(&adversary(), &fenced(NodeKind::Keys, fence), 10, "stale");
+        assert_caught(&adversary(), &fenced(BuiltIn::Cas, fence), 10, "stale");
+        assert_caught(&adversary(), &fenced(BuiltIn::Keys, fence), 10, "stale");
     }
 }
 
@@ -201,7 +197,7 @@ fn retrying_blindly_counts_twice_and_reporting_does_not() {
     assert_caught(
         &options,
         &node_with(
-            NodeKind::Cas,
+            BuiltIn::Cas,
             Settings {
                 blind_retry: true,
                 ..fresh.clone()
@@ -211,7 +207,7 @@ fn retrying_blindly_counts_twice_and_reporting_does_not() {
         "counted twice",
     );
 
-    let found = explore_seeds(&options, &node_with(NodeKind::Cas, fresh), 20);
+    let found = explore_seeds(&options, &node_with(BuiltIn::Cas, fresh), 20);
     assert!(
         found
             .kinds
@@ -235,7 +231,7 @@ fn a_lock_without_fencing_corrupts_when_its_holder_pauses_and_with_it_does_not()
     };
 
     let unfenced = node_with(
-        NodeKind::Locked,
+        BuiltIn::Locked,
         Settings {
             fencing: false,
             ..Settings::default()
@@ -243,7 +239,7 @@ fn a_lock_without_fencing_corrupts_when_its_holder_pauses_and_with_it_does_not()
     );
     assert_caught(&options, &unfenced, 60, "lost updates");
 
-    let found = explore_seeds(&options, &node(NodeKind::Locked), 20);
+    let found = explore_seeds(&options, &node(BuiltIn::Locked), 20);
     assert!(
         found
             .kinds
@@ -257,7 +253,7 @@ fn a_lock_without_fencing_corrupts_when_its_holder_pauses_and_with_it_does_not()
 #[test]
 #[ignore = "slow: many seeds"]
 fn the_result_does_not_depend_on_the_number_of_threads() {
-    let make = node(NodeKind::Cas);
+    let make = node(BuiltIn::Cas);
     let explore_with = |jobs| {
         explore_until(
             &challenge_options(),
@@ -276,7 +272,7 @@ fn a_seed_gives_the_same_run_twice() {
         nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
         ..lossy_links()
     };
-    for kind in OVER_A_STORE.into_iter().chain([NodeKind::Gossip]) {
+    for kind in OVER_A_STORE.into_iter().chain([BuiltIn::Gossip]) {
         let run = || {
             simulate(&options, &Plan::Random, 7, &node(kind), true)
                 .expect("it runs")
@@ -293,8 +289,8 @@ fn a_seed_gives_the_same_run_twice() {
 #[ignore = "slow: many seeds"]
 fn a_random_run_and_its_script_have_the_same_history() {
     for (workload, kind) in [
-        (Workload::GCounter, NodeKind::Cas),
-        (Workload::Kafka, NodeKind::LossyKafka),
+        (Workload::GCounter, BuiltIn::Cas),
+        (Workload::Kafka, BuiltIn::LossyKafka),
     ] {
         let options = Options {
             workload,
@@ -326,7 +322,7 @@ fn the_shortest_failing_cas_run_is_one_add_on_one_node_and_one_read_on_another()
             strict: false,
             ..challenge_options()
         },
-        &node(NodeKind::Cas),
+        &node(BuiltIn::Cas),
         "",
     );
 
@@ -389,7 +385,7 @@ fn chain_stays_available_with_many_nodes_or_a_slow_store() {
             availability: Some(availability),
             ..challenge_options()
         };
-        assert_right(&options, NodeKind::Chain, 5);
+        assert_right(&options, BuiltIn::Chain, 5);
     }
 }
 
@@ -397,12 +393,12 @@ fn chain_stays_available_with_many_nodes_or_a_slow_store() {
 #[ignore = "slow: many seeds"]
 fn messages_per_operation_stay_within_their_known_ranges() {
     for (kind, expected) in [
-        (NodeKind::Lossy, 2.6..2.8),
-        (NodeKind::Cas, 2.9..3.3),
-        (NodeKind::Keys, 5.2..5.5),
-        (NodeKind::Locked, 9.5..11.0),
-        (NodeKind::Slots, 4.5..4.8),
-        (NodeKind::Chain, 3.2..3.5),
+        (BuiltIn::Lossy, 2.6..2.8),
+        (BuiltIn::Cas, 2.9..3.3),
+        (BuiltIn::Keys, 5.2..5.5),
+        (BuiltIn::Locked, 9.5..11.0),
+        (BuiltIn::Slots, 4.5..4.8),
+        (BuiltIn::Chain, 3.2..3.5),
     ] {
         let messages = explore_seeds(&challenge_options(), &node(kind), 5).messages_per_operation();
         assert!(expected.contains(&messages), "{kind}: {messages:.2}");
@@ -418,5 +414,5 @@ fn the_lock_of_a_killed_holder_is_taken_over() {
         latency: 5,
         ..challenge_options()
     };
-    assert_right(&options, NodeKind::Locked, 10);
+    assert_right(&options, BuiltIn::Locked, 10);
 }

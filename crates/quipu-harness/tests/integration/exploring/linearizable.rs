@@ -7,7 +7,7 @@ use quipu_harness::history::{
 };
 use quipu_harness::workload::check;
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::{Fence, NodeKind, Safeguard, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, Safeguard, Settings};
 
 use crate::exploring::{
     assert_passed, challenge_options, explore_until, lossy_links, node, node_with, node_without,
@@ -77,7 +77,7 @@ fn chain_is_linearizable_on_every_store_and_through_every_fault() {
         .into_iter()
         .chain(stores)
     {
-        assert_linearizable(&options, &node(NodeKind::Chain), 6);
+        assert_linearizable(&options, &node(BuiltIn::Chain), 6);
     }
 }
 
@@ -90,7 +90,7 @@ fn slots_and_fresh_fences_are_linearizable_on_maelstroms_store() {
                 node_count,
                 ..challenge_options()
             },
-            &node(NodeKind::Slots),
+            &node(BuiltIn::Slots),
             4,
         );
     }
@@ -99,7 +99,7 @@ fn slots_and_fresh_fences_are_linearizable_on_maelstroms_store() {
         fence: Fence::Fresh,
         ..Settings::default()
     };
-    for kind in [NodeKind::Cas, NodeKind::Keys] {
+    for kind in [BuiltIn::Cas, BuiltIn::Keys] {
         assert_linearizable(&challenge_options(), &node_with(kind, fresh.clone()), 6);
     }
 }
@@ -107,7 +107,7 @@ fn slots_and_fresh_fences_are_linearizable_on_maelstroms_store() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn without_the_barrier_reads_are_stale() {
-    for kind in [NodeKind::Chain, NodeKind::Slots] {
+    for kind in [BuiltIn::Chain, BuiltIn::Slots] {
         let make = node_without(kind, Safeguard::Barrier);
         let found = explore_until(&challenge_options(), &make, (5, 2), as_one_node, &|found| {
             found.failures > 0

@@ -1,7 +1,7 @@
 //! The built-in nodes for the `kafka` workload under faults, and the shrinking of a lost message.
 
 use quipu_harness::history::{Action, LatencyDistribution, NemesisKind, Options, Workload};
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 
 use crate::exploring::{assert_right, challenge_options, lossy_links, node, shortest};
 
@@ -16,7 +16,7 @@ fn logs_survive_partitions_crashes_and_lost_messages() {
         nemesis_interval: 2.0,
         ..lossy_links()
     };
-    for kind in [NodeKind::Kafka, NodeKind::OwnedKafka] {
+    for kind in [BuiltIn::Kafka, BuiltIn::OwnedKafka] {
         assert_right(&rough, kind, 4);
     }
 
@@ -25,7 +25,7 @@ fn logs_survive_partitions_crashes_and_lost_messages() {
         max_writes_per_key: 1000,
         ..rough
     };
-    assert_right(&long_logs, NodeKind::Kafka, 4);
+    assert_right(&long_logs, BuiltIn::Kafka, 4);
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn the_shortest_run_that_loses_a_message_is_two_sends_and_a_final_poll() {
         ..challenge_options()
     };
 
-    let shortest = shortest(&options, &node(NodeKind::LossyKafka), "lost");
+    let shortest = shortest(&options, &node(BuiltIn::LossyKafka), "lost");
     let keys: Vec<_> = shortest
         .script
         .operations

@@ -3,7 +3,6 @@
 //! `QUIPU_TIMES=30` runs 30 times as many seeds for the correct nodes, as `cargo xtask test --all` does.
 
 mod counters;
-mod fault_models;
 mod linearizable;
 mod logs;
 mod replicated;
@@ -21,18 +20,17 @@ use quipu_harness::run::explore::{Exploration, SeedResult, explore};
 use quipu_harness::run::shrink::{ScriptedRun, shrink};
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::{BuiltIn, NodeKind, Safeguard, Settings};
+use quipu_node::nodes::{BuiltIn, Safeguard, Settings};
 
-fn node_with(kind: impl Into<BuiltIn>, settings: Settings) -> MakeNode {
-    let kind = kind.into();
+fn node_with(kind: BuiltIn, settings: Settings) -> MakeNode {
     Arc::new(move || kind.build(&settings))
 }
 
-fn node(kind: impl Into<BuiltIn>) -> MakeNode {
+fn node(kind: BuiltIn) -> MakeNode {
     node_with(kind, Settings::default())
 }
 
-fn node_without(kind: NodeKind, safeguard: Safeguard) -> MakeNode {
+fn node_without(kind: BuiltIn, safeguard: Safeguard) -> MakeNode {
     node_with(
         kind,
         Settings {
@@ -132,7 +130,7 @@ fn assert_passed(found: &Exploration, options: &Options, seeds: u64, what: &str)
 
 /// Checks that a built-in node [passes](assert_passed).
 #[track_caller]
-fn assert_right(options: &Options, kind: NodeKind, seeds: u64) {
+fn assert_right(options: &Options, kind: BuiltIn, seeds: u64) {
     let found = explore_seeds(options, &node(kind), seeds * seed_factor());
     assert_passed(&found, options, seeds, &kind.to_string());
 }

@@ -3,41 +3,41 @@
 
 use quipu_harness::history::{LatencyDistribution, NemesisKind, Options, Plan, Workload};
 use quipu_harness::run::simulate;
-use quipu_node::nodes::{NodeKind, Safeguard};
+use quipu_node::nodes::{BuiltIn, Safeguard};
 
 use crate::exploring::{
     assert_caught, assert_right, challenge_options, node, node_without, shortest,
 };
 
 /// For each type: its workload, its node, its safeguard, and the kind of failure without that safeguard.
-const TYPES: [(Workload, NodeKind, Safeguard, &str); 5] = [
+const TYPES: [(Workload, BuiltIn, Safeguard, &str); 5] = [
     (
         Workload::OrSet,
-        NodeKind::OrSet,
+        BuiltIn::OrSet,
         Safeguard::Context,
         "a removed element came back",
     ),
     (
         Workload::MvRegister,
-        NodeKind::MvRegister,
+        BuiltIn::MvRegister,
         Safeguard::Siblings,
         "an acknowledged write is lost",
     ),
     (
         Workload::Cart,
-        NodeKind::Cart,
+        BuiltIn::Cart,
         Safeguard::Additions,
         "an acknowledged addition is lost",
     ),
     (
         Workload::BoundedCounter,
-        NodeKind::BoundedCounter,
+        BuiltIn::BoundedCounter,
         Safeguard::Escrow,
         "more was sold than was in stock",
     ),
     (
         Workload::Text,
-        NodeKind::Text,
+        BuiltIn::Text,
         Safeguard::Origins,
         "two characters appear in different orders",
     ),
@@ -107,7 +107,7 @@ fn a_restart_without_a_new_incarnation_is_found_with_every_type() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn the_shortest_run_in_which_a_removed_element_stays_is_an_add_a_remove_and_a_read() {
-    let make = node_without(NodeKind::OrSet, Safeguard::Context);
+    let make = node_without(BuiltIn::OrSet, Safeguard::Context);
     let shortest = shortest(&options(Workload::OrSet), &make, "came back");
     assert_eq!(
         (
@@ -133,7 +133,7 @@ fn a_rare_failure_also_shrinks_to_a_few_operations() {
     };
     let shortest = shortest(
         &options,
-        &node_without(NodeKind::OrSet, Safeguard::Incarnation),
+        &node_without(BuiltIn::OrSet, Safeguard::Incarnation),
         "",
     );
     assert!(
@@ -155,7 +155,7 @@ fn the_shortest_run_that_loses_a_broadcast_has_a_crash_and_a_final_read() {
         ..challenge_options()
     };
 
-    let shortest = shortest(&options, &node(NodeKind::Broadcast), "");
+    let shortest = shortest(&options, &node(BuiltIn::Broadcast), "");
     assert_eq!(
         (
             shortest.script.faults.len(),

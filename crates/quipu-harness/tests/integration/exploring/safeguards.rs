@@ -1,7 +1,7 @@
 //! The safeguards of the counters over a store, each with the failure that it prevents.
 
 use quipu_harness::history::{NemesisKind, Options};
-use quipu_node::nodes::{NodeKind, Safeguard};
+use quipu_node::nodes::{BuiltIn, Safeguard};
 
 use crate::exploring::{assert_caught, assert_right, challenge_options, lossy_links, node_without};
 
@@ -14,7 +14,7 @@ fn without_settling_an_add_whose_answer_was_lost_counts_twice() {
         nemesis: Vec::new(),
         ..lossy_links()
     };
-    for kind in [NodeKind::Chain, NodeKind::Slots] {
+    for kind in [BuiltIn::Chain, BuiltIn::Slots] {
         assert_right(&options, kind, 8);
         assert_caught(
             &options,
@@ -33,7 +33,7 @@ fn without_a_number_for_each_incarnation_a_restarted_counter_loses_adds() {
         nemesis_interval: 2.0,
         ..lossy_links()
     };
-    for kind in [NodeKind::Chain, NodeKind::Slots] {
+    for kind in [BuiltIn::Chain, BuiltIn::Slots] {
         assert_right(&options, kind, 4);
         assert_caught(
             &options,
@@ -54,10 +54,10 @@ fn without_helping_too_few_requests_succeed_with_a_slow_store() {
         availability: Some(0.9),
         ..challenge_options()
     };
-    assert_right(&options, NodeKind::Chain, 5);
+    assert_right(&options, BuiltIn::Chain, 5);
     assert_caught(
         &options,
-        &node_without(NodeKind::Chain, Safeguard::Helping),
+        &node_without(BuiltIn::Chain, Safeguard::Helping),
         5,
         "too few operations succeeded",
     );

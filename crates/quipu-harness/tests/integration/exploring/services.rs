@@ -2,7 +2,7 @@
 
 use quipu_harness::history::{LatencyDistribution, Options, Plan, Workload};
 use quipu_harness::run::simulate;
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 
 use crate::exploring::{assert_right, challenge_options, node};
 
@@ -10,8 +10,8 @@ use crate::exploring::{assert_right, challenge_options, node};
 #[ignore = "slow: many seeds"]
 fn contended_changes_happen_once_although_swaps_are_duplicated_and_answers_lost() {
     for (workload, kind) in [
-        (Workload::LinKv, NodeKind::LinKv),
-        (Workload::TxnListAppend, NodeKind::LinTxn),
+        (Workload::LinKv, BuiltIn::LinKv),
+        (Workload::TxnListAppend, BuiltIn::LinTxn),
     ] {
         let options = Options {
             workload,
@@ -31,9 +31,9 @@ fn contended_changes_happen_once_although_swaps_are_duplicated_and_answers_lost(
 #[ignore = "slow: many seeds"]
 fn the_traffic_of_an_operation_does_not_grow_with_the_history() {
     for (workload, kind) in [
-        (Workload::LinKv, NodeKind::LinKv),
-        (Workload::TxnListAppend, NodeKind::LinTxn),
-        (Workload::TxnRwRegister, NodeKind::StaleTxn),
+        (Workload::LinKv, BuiltIn::LinKv),
+        (Workload::TxnListAppend, BuiltIn::LinTxn),
+        (Workload::TxnRwRegister, BuiltIn::StaleTxn),
     ] {
         let bytes_per_operation = |time_limit| {
             let options = Options {

@@ -7,7 +7,7 @@ use quipu_harness::history::{Action, LatencyDistribution, Options, Plan, Script,
 use quipu_harness::run::shrink::{Budget, ScriptedRun, shrink_program};
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::{NodeKind, Safeguard};
+use quipu_node::nodes::{BuiltIn, Safeguard};
 
 use super::{challenge_options, lossy_links, node, node_without};
 
@@ -57,7 +57,7 @@ fn a_lost_update_shrinks_to_adds_of_1_and_2() {
         latency: 5,
         ..challenge_options()
     };
-    for script in quickly_shrunk(&options, &node(NodeKind::Lossy)) {
+    for script in quickly_shrunk(&options, &node(BuiltIn::Lossy)) {
         let actions: Vec<_> = script.operations.iter().map(|op| &op.action).collect();
         assert!(
             matches!(
@@ -75,14 +75,14 @@ fn a_lost_update_shrinks_to_adds_of_1_and_2() {
 #[ignore = "slow: many seeds"]
 fn a_wrong_merge_shrinks_to_a_few_operations() {
     for (workload, kind, safeguard) in [
-        (Workload::OrSet, NodeKind::OrSet, Safeguard::Context),
+        (Workload::OrSet, BuiltIn::OrSet, Safeguard::Context),
         (
             Workload::MvRegister,
-            NodeKind::MvRegister,
+            BuiltIn::MvRegister,
             Safeguard::Siblings,
         ),
-        (Workload::Cart, NodeKind::Cart, Safeguard::Additions),
-        (Workload::Text, NodeKind::Text, Safeguard::Origins),
+        (Workload::Cart, BuiltIn::Cart, Safeguard::Additions),
+        (Workload::Text, BuiltIn::Text, Safeguard::Origins),
     ] {
         let options = Options {
             workload,

@@ -3,7 +3,7 @@
 //! To make a node refuse a request, a case replaces it by `Request::Checkout`, which no counter serves.
 
 use quipu_harness::history::Workload;
-use quipu_node::nodes::{NodeKind, Safeguard, Settings};
+use quipu_node::nodes::{BuiltIn, Safeguard, Settings};
 use quipu_node::{ErrorKind, Reply, Request};
 
 use crate::verdicts::case::{Case, assert_verdicts};
@@ -32,7 +32,7 @@ fn wrong_sales() -> Vec<Case> {
         Case::wrong(
             "sells what others sell at the same time",
             "more was sold",
-            std::sync::Arc::new(move || NodeKind::BoundedCounter.build(&unguarded)),
+            std::sync::Arc::new(move || BuiltIn::BoundedCounter.build(&unguarded)),
         )
         .with(|options| {
             options.rate = 100.0;
@@ -47,7 +47,7 @@ fn wrong_sales() -> Vec<Case> {
         Case::wrong(
             "never sells anything",
             "buyers were refused",
-            map_requests(NodeKind::BoundedCounter, |(), _, request| match request {
+            map_requests(BuiltIn::BoundedCounter, |(), _, request| match request {
                 Request::Add(delta) if delta < 0 => Request::Checkout,
                 other => other,
             }),
@@ -56,7 +56,7 @@ fn wrong_sales() -> Vec<Case> {
             "sells the first five pieces only",
             "buyers were refused",
             map_requests(
-                NodeKind::BoundedCounter,
+                BuiltIn::BoundedCounter,
                 |sales: &mut u64, _, request| match request {
                     Request::Add(delta) if delta < 0 => {
                         *sales += 1;
@@ -73,7 +73,7 @@ fn wrong_sales() -> Vec<Case> {
         Case::wrong(
             "sells single pieces only",
             "buyers were refused",
-            map_requests(NodeKind::BoundedCounter, |(), _, request| match request {
+            map_requests(BuiltIn::BoundedCounter, |(), _, request| match request {
                 Request::Add(delta) if delta < -1 => Request::Checkout,
                 other => other,
             }),
@@ -81,7 +81,7 @@ fn wrong_sales() -> Vec<Case> {
         Case::wrong(
             "never sells anything at n1",
             "buyers were refused",
-            map_requests(NodeKind::BoundedCounter, |(), cx, request| match request {
+            map_requests(BuiltIn::BoundedCounter, |(), cx, request| match request {
                 Request::Add(delta) if delta < 0 && cx.me().as_str() == "n1" => Request::Checkout,
                 other => other,
             }),
@@ -95,7 +95,7 @@ fn wrong_stocks() -> Vec<Case> {
             "shows what there was before the last sale",
             "not the sum",
             map_replies(
-                NodeKind::BoundedCounter,
+                BuiltIn::BoundedCounter,
                 |before: &mut Option<Reply>, _, reply| match reply {
                     Reply::Counter(_) => Some(before.replace(reply.clone()).unwrap_or(reply)),
                     other => Some(other),
@@ -106,7 +106,7 @@ fn wrong_stocks() -> Vec<Case> {
             "takes in one delivery and refuses the others",
             "refuses nearly all requests",
             map_requests(
-                NodeKind::BoundedCounter,
+                BuiltIn::BoundedCounter,
                 |count: &mut u64, _, request| match request {
                     Request::Add(delta) if delta > 0 => {
                         *count += 1;
@@ -123,7 +123,7 @@ fn wrong_stocks() -> Vec<Case> {
         Case::wrong(
             "sells and leaves the pieces in stock",
             "not the sum",
-            map_requests(NodeKind::BoundedCounter, |(), _, request| match request {
+            map_requests(BuiltIn::BoundedCounter, |(), _, request| match request {
                 Request::Add(-1) => Request::Add(0),
                 other => other,
             }),
@@ -131,7 +131,7 @@ fn wrong_stocks() -> Vec<Case> {
         Case::wrong(
             "loses what comes in by tens",
             "not the sum",
-            map_requests(NodeKind::BoundedCounter, |(), _, request| match request {
+            map_requests(BuiltIn::BoundedCounter, |(), _, request| match request {
                 Request::Add(10) => Request::Add(0),
                 other => other,
             }),
@@ -139,7 +139,7 @@ fn wrong_stocks() -> Vec<Case> {
         Case::wrong(
             "refuses every tenth sale and takes the pieces",
             "not the sum",
-            map_replies(NodeKind::BoundedCounter, |count: &mut u64, _, reply| {
+            map_replies(BuiltIn::BoundedCounter, |count: &mut u64, _, reply| {
                 *count += u64::from(reply == Reply::AddOk);
                 let refused = reply == Reply::AddOk && count.is_multiple_of(10);
                 Some(if refused {
@@ -157,7 +157,7 @@ fn right() -> Vec<Case> {
         Case::right(
             "refuses every other sale",
             map_requests(
-                NodeKind::BoundedCounter,
+                BuiltIn::BoundedCounter,
                 |sales: &mut u64, _, request| match request {
                     Request::Add(delta) if delta < 0 => {
                         *sales += 1;
@@ -173,7 +173,7 @@ fn right() -> Vec<Case> {
         ),
         Case::right(
             "gives no answer to one change in fifty, but makes it",
-            map_replies(NodeKind::BoundedCounter, |count: &mut u64, _, reply| {
+            map_replies(BuiltIn::BoundedCounter, |count: &mut u64, _, reply| {
                 *count += u64::from(reply == Reply::AddOk);
                 (reply != Reply::AddOk || !count.is_multiple_of(50)).then_some(reply)
             }),

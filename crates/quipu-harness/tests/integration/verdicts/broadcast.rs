@@ -1,7 +1,7 @@
 //! `broadcast`: nodes that lose, invent or hide messages.
 
 use quipu_harness::history::{NemesisKind, Workload};
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 use quipu_node::{Event, NodeId, PeerMessage, Reply, Request, Value};
 
 use crate::verdicts::case::{Case, assert_verdicts};
@@ -39,7 +39,7 @@ fn losing_messages() -> Vec<Case> {
             "replaces every tenth message by the one before",
             LOST,
             map_requests(
-                NodeKind::Broadcast,
+                BuiltIn::Broadcast,
                 |sent: &mut Vec<Value>, _, request| match request {
                     Request::Broadcast(message) => {
                         sent.push(message);
@@ -125,7 +125,7 @@ fn wrong_answers() -> Vec<Case> {
         Case::wrong_if_strict(
             "takes five messages and refuses the others",
             "refuses nearly all requests",
-            map_requests(NodeKind::Broadcast, |count: &mut u64, _, request| {
+            map_requests(BuiltIn::Broadcast, |count: &mut u64, _, request| {
                 *count += u64::from(matches!(request, Request::Broadcast(_)));
                 if *count > 5 && matches!(request, Request::Broadcast(_)) {
                     Request::Checkout
@@ -144,7 +144,7 @@ fn wrong_answers() -> Vec<Case> {
         Case::wrong_if_strict(
             "answers nothing but the topology at n1",
             "a final read is missing",
-            map_replies(NodeKind::Broadcast, |(), cx, reply| {
+            map_replies(BuiltIn::Broadcast, |(), cx, reply| {
                 (cx.me().as_str() != "n1" || reply == Reply::TopologyOk).then_some(reply)
             }),
         ),
@@ -167,7 +167,7 @@ fn right() -> Vec<Case> {
         ),
         Case::right(
             "refuses every third message",
-            map_requests(NodeKind::Broadcast, |count: &mut u64, _, request| {
+            map_requests(BuiltIn::Broadcast, |count: &mut u64, _, request| {
                 *count += 1;
                 // Broadcast nodes do not serve this request, and refuse it.
                 if count.is_multiple_of(3) && matches!(request, Request::Broadcast(_)) {

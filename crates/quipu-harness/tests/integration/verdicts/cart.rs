@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quipu_harness::history::Workload;
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 use quipu_node::{ChangeKind, Cx, Reply, Request, Value};
 
 use crate::verdicts::case::{Case, assert_verdicts};
@@ -285,7 +285,7 @@ fn unknown() -> Vec<Case> {
         Case::unknown(
             "gives no answer to its second checkout, refuses later ones, and shows an empty cart ever after",
             "inconclusive",
-            map_requests_and_replies(NodeKind::Cart, refuse_later_checkouts, show_empty),
+            map_requests_and_replies(BuiltIn::Cart, refuse_later_checkouts, show_empty),
         )
         .with(single_node),
     ]

@@ -9,7 +9,7 @@ use quipu_harness::history::{Challenge, Options, Plan, Run};
 use quipu_harness::report::summary;
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, Settings};
 use quipu_node::{Cx, Event, Overlay, PeerMessage, Reply, Request};
 
 use crate::verdicts::log;
@@ -47,10 +47,10 @@ fn missed_goals(number: &str, make: &MakeNode) -> Vec<&'static str> {
     missed
 }
 
-pub(crate) fn built_in(kind: NodeKind, change: fn(&mut Settings)) -> MakeNode {
+pub(crate) fn built_in(kind: BuiltIn, change: fn(&mut Settings)) -> MakeNode {
     let mut settings = Settings::default();
     change(&mut settings);
-    Arc::new(move || BuiltIn::from(kind).build(&settings))
+    Arc::new(move || kind.build(&settings))
 }
 
 /// Broadcasts each value once to every peer.
@@ -89,7 +89,7 @@ fn the_solution_of_every_challenge_meets_its_goals() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn broadcast_must_meet_the_limits_of_its_challenge() {
-    let over_the_grid = built_in(NodeKind::Broadcast, |settings| {
+    let over_the_grid = built_in(BuiltIn::Broadcast, |settings| {
         settings.gossip.overlay = Overlay::Given;
     });
 
@@ -99,7 +99,7 @@ fn broadcast_must_meet_the_limits_of_its_challenge() {
     );
     assert_eq!(missed_goals("3d", &to_all_peers()), [""; 0]);
 
-    let in_batches = built_in(NodeKind::Broadcast, |settings| {
+    let in_batches = built_in(BuiltIn::Broadcast, |settings| {
         settings.gossip.flush = Duration::from_millis(500);
     });
     assert!(missed_goals("3d", &in_batches).contains(&"maximum-latency"));
@@ -117,7 +117,7 @@ fn broadcast_must_meet_the_limits_of_its_challenge() {
 #[test]
 fn a_single_node_must_list_a_value_at_once() {
     let lagging = map_replies(
-        NodeKind::Broadcast,
+        BuiltIn::Broadcast,
         |last: &mut Option<Reply>, cx, reply| match reply {
             Reply::Messages(_) if cx.now().as_secs_f64() < 5.0 => {
                 last.replace(reply.clone()).or(Some(reply))
@@ -130,7 +130,7 @@ fn a_single_node_must_list_a_value_at_once() {
 
 #[test]
 fn every_node_must_answer_its_final_read() {
-    let unresponsive = map_replies(NodeKind::Gossip, |(), cx, reply| {
+    let unresponsive = map_replies(BuiltIn::Gossip, |(), cx, reply| {
         (cx.now().as_secs_f64() < 10.0 || cx.me().as_str() != "n1").then_some(reply)
     });
     assert_eq!(
@@ -159,15 +159,15 @@ fn unmet_goals_of_extra_runs(make: &MakeNode, seed: u64) -> Vec<&'static str> {
 #[ignore = "slow: many seeds"]
 fn flaky_counters_fail_challenge_4_with_every_seed() {
     let flaky = [
-        ("cas", built_in(NodeKind::Cas, |_| {})),
-        ("keys", built_in(NodeKind::Keys, |_| {})),
+        ("cas", built_in(BuiltIn::Cas, |_| {})),
+        ("keys", built_in(BuiltIn::Keys, |_| {})),
         (
             "identity swap",
-            built_in(NodeKind::Cas, |settings| settings.fence = Fence::Identity),
+            built_in(BuiltIn::Cas, |settings| settings.fence = Fence::Identity),
         ),
         (
             "constant fence",
-            built_in(NodeKind::Cas, |settings| settings.fence = Fence::Constant),
+            built_in(BuiltIn::Cas, |settings| settings.fence = Fence::Constant),
         ),
     ];
 
@@ -197,15 +197,15 @@ fn correct_counters_pass_challenge_4_with_every_seed() {
     let correct = [
         (
             "fenced cas",
-            built_in(NodeKind::Cas, |settings| settings.fence = Fence::Fresh),
+            built_in(BuiltIn::Cas, |settings| settings.fence = Fence::Fresh),
         ),
         (
             "fenced keys",
-            built_in(NodeKind::Keys, |settings| settings.fence = Fence::Fresh),
+            built_in(BuiltIn::Keys, |settings| settings.fence = Fence::Fresh),
         ),
-        ("locked", built_in(NodeKind::Locked, |_| {})),
-        ("slots", built_in(NodeKind::Slots, |_| {})),
-        ("chain", built_in(NodeKind::Chain, |_| {})),
+        ("locked", built_in(BuiltIn::Locked, |_| {})),
+        ("slots", built_in(BuiltIn::Slots, |_| {})),
+        ("chain", built_in(BuiltIn::Chain, |_| {})),
     ];
 
     for (name, make) in correct {
@@ -221,18 +221,18 @@ fn correct_counters_pass_challenge_4_with_every_seed() {
 
 #[test]
 fn a_counter_must_be_stateless_and_use_the_store() {
-    let in_memory = built_in(NodeKind::Gossip, |_| {});
+    let in_memory = built_in(BuiltIn::Gossip, |_| {});
     assert_eq!(missed_goals("4", &in_memory), ["seq-kv-requests"]);
     assert!(unmet_goals_of_extra_runs(&in_memory, 1).contains(&"stateless"));
 
-    let on_disk = built_in(NodeKind::Gossip, |settings| settings.durable = true);
+    let on_disk = built_in(BuiltIn::Gossip, |settings| settings.durable = true);
     assert!(unmet_goals_of_extra_runs(&on_disk, 1).contains(&"stateless"));
 }
 
 #[test]
 fn committed_offsets_must_reach_the_other_node() {
     assert_eq!(
-        missed_goals("5b", &built_in(NodeKind::OwnedKafka, |_| {})),
+        missed_goals("5b", &built_in(BuiltIn::OwnedKafka, |_| {})),
         ["commits-shared"]
     );
 }
@@ -295,7 +295,7 @@ fn messages_that_trigger_each_other_are_reported_and_gossip_is_not() {
     });
 
     assert!(is_reported(&ping_pong));
-    assert!(!is_reported(&built_in(NodeKind::Gossip, |it| it
+    assert!(!is_reported(&built_in(BuiltIn::Gossip, |it| it
         .gossip
         .interval =
         Duration::from_millis(10))));
@@ -303,7 +303,7 @@ fn messages_that_trigger_each_other_are_reported_and_gossip_is_not() {
 
 #[test]
 fn a_wrong_reply_is_shown_with_its_request() {
-    let forgetful = map_replies(NodeKind::Txn, |count: &mut u32, _, reply| {
+    let forgetful = map_replies(BuiltIn::Txn, |count: &mut u32, _, reply| {
         *count += 1;
         Some(if *count == 7 {
             Reply::Transacted([].into())

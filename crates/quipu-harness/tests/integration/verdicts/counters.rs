@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quipu_harness::history::{NemesisKind, Options, Workload};
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 use quipu_node::{
     Cx, ErrorKind, Event, NodeId, PeerMessage, Reply, Request, Service, Time, Timer, Value,
 };
@@ -74,21 +74,21 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "loses every add of 4",
             "lost updates",
-            map_requests(NodeKind::Gossip, |(), _, request| {
+            map_requests(BuiltIn::Gossip, |(), _, request| {
                 with_delta(request, |delta| delta % 4)
             }),
         ),
         Case::wrong(
             "adds 4 twice",
             "counted twice",
-            map_requests(NodeKind::Gossip, |(), _, request| {
+            map_requests(BuiltIn::Gossip, |(), _, request| {
                 with_delta(request, |delta| if delta == 4 { 8 } else { delta })
             }),
         ),
         Case::wrong(
             "cannot count beyond 100",
             "lost updates",
-            map_replies(NodeKind::Gossip, |(), _, reply| {
+            map_replies(BuiltIn::Gossip, |(), _, reply| {
                 Some(with_value(reply, |value| value.min(100)))
             }),
         ),
@@ -128,7 +128,7 @@ fn unavailable() -> Vec<Case> {
         Case::wrong(
             "refuses every other request to add",
             too_few_served,
-            map_requests(NodeKind::Gossip, |count: &mut u64, _, request| {
+            map_requests(BuiltIn::Gossip, |count: &mut u64, _, request| {
                 *count += 1;
                 let refused = matches!(request, Request::Add(_)) && count.is_multiple_of(2);
                 if refused { Request::Checkout } else { request }
@@ -138,7 +138,7 @@ fn unavailable() -> Vec<Case> {
         Case::wrong(
             "never answers at n1",
             too_few_served,
-            map_replies(NodeKind::Gossip, |(), cx, reply| {
+            map_replies(BuiltIn::Gossip, |(), cx, reply| {
                 (cx.me().as_str() != "n1").then_some(reply)
             }),
         )
@@ -146,7 +146,7 @@ fn unavailable() -> Vec<Case> {
         Case::wrong(
             "answers nothing in the first four seconds",
             too_few_served,
-            map_replies(NodeKind::Gossip, |(), cx, reply| {
+            map_replies(BuiltIn::Gossip, |(), cx, reply| {
                 (cx.now() >= Time::from_millis(4000)).then_some(reply)
             }),
         )
@@ -157,7 +157,7 @@ fn unavailable() -> Vec<Case> {
         Case::wrong(
             "swaps one sum in a store that some nodes cannot reach",
             too_few_served,
-            with_service(Service::LinKv, NodeKind::Cas),
+            with_service(Service::LinKv, BuiltIn::Cas),
         )
         .with(|options| {
             options.node_availability = Some(0.95);
@@ -167,7 +167,7 @@ fn unavailable() -> Vec<Case> {
         Case::wrong(
             "waits for a distant store",
             too_few_served,
-            with_service(Service::LinKv, NodeKind::Cas),
+            with_service(Service::LinKv, BuiltIn::Cas),
         )
         .with(|options| {
             options.node_availability = Some(0.95);
@@ -176,7 +176,7 @@ fn unavailable() -> Vec<Case> {
         Case::wrong(
             "keeps the sum in a store that nobody reaches",
             "never succeeded",
-            with_service(Service::LinKv, NodeKind::Cas),
+            with_service(Service::LinKv, BuiltIn::Cas),
         )
         .with(|options| options.nemesis = vec![NemesisKind::NoStore]),
         Case::right("needs no store", node(highest_of_each)).with(|options| {
@@ -192,7 +192,7 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "takes five adds and refuses the others",
             "refuses nearly all requests",
-            map_requests(NodeKind::Gossip, |count: &mut u64, _, request| {
+            map_requests(BuiltIn::Gossip, |count: &mut u64, _, request| {
                 let is_add = matches!(request, Request::Add(_));
                 *count += u64::from(is_add);
                 if *count > 5 && is_add {
@@ -205,14 +205,14 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "never answers at n1",
             "a final read is missing",
-            map_replies(NodeKind::Gossip, |(), cx, reply| {
+            map_replies(BuiltIn::Gossip, |(), cx, reply| {
                 (cx.me().as_str() != "n1").then_some(reply)
             }),
         ),
         Case::wrong_if_strict(
             "refuses every fiftieth add and counts it",
             "a refused change",
-            map_replies(NodeKind::Gossip, |count: &mut u64, _, reply| {
+            map_replies(BuiltIn::Gossip, |count: &mut u64, _, reply| {
                 *count += u64::from(reply == Reply::AddOk);
                 let refused = reply == Reply::AddOk && count.is_multiple_of(50);
                 Some(if refused {
@@ -225,7 +225,7 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "shows nothing at all until the load is over",
             "its own node's acknowledged writes",
-            map_replies(NodeKind::Gossip, |(), cx, reply| {
+            map_replies(BuiltIn::Gossip, |(), cx, reply| {
                 let early = cx.now() < Time::from_millis(11_000);
                 Some(with_value(reply, |value| if early { 0 } else { value }))
             }),
@@ -233,7 +233,7 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "shows more than there is until the load is over",
             "something that was never added",
-            map_replies(NodeKind::Gossip, |(), cx, reply| {
+            map_replies(BuiltIn::Gossip, |(), cx, reply| {
                 let early = cx.now() < Time::from_millis(11_000);
                 Some(with_value(
                     reply,
@@ -322,7 +322,7 @@ fn wrong_with_decrements() -> Vec<Case> {
         Case::wrong(
             "subtracts once what two clients subtract within 20 ms",
             LOST_OR_REPEATED,
-            map_requests(NodeKind::Gossip, |last: &mut (Time, i64), cx, request| {
+            map_requests(BuiltIn::Gossip, |last: &mut (Time, i64), cx, request| {
                 let before = *last;
                 with_delta(request, |delta| {
                     *last = (cx.now(), delta);
@@ -346,21 +346,21 @@ fn wrong_with_decrements() -> Vec<Case> {
         Case::wrong(
             "loses every subtraction of 5",
             LOST_OR_REPEATED,
-            map_requests(NodeKind::Gossip, |(), _, request| {
+            map_requests(BuiltIn::Gossip, |(), _, request| {
                 with_delta(request, |delta| delta % 5)
             }),
         ),
         Case::wrong(
             "never shows less than nothing",
             LOST_OR_REPEATED,
-            map_replies(NodeKind::Gossip, |(), _, reply| {
+            map_replies(BuiltIn::Gossip, |(), _, reply| {
                 Some(with_value(reply, |value| value.max(0)))
             }),
         ),
         Case::wrong(
             "adds what it is to subtract",
             "neither lost nor repeated",
-            map_requests(NodeKind::Gossip, |(), _, request| {
+            map_requests(BuiltIn::Gossip, |(), _, request| {
                 with_delta(request, i64::abs)
             }),
         ),
@@ -381,7 +381,7 @@ fn unknown() -> Vec<Case> {
         Case::unknown(
             "does not know what became of every other add",
             "inconclusive",
-            map_replies(NodeKind::Gossip, |count: &mut u64, _, reply| {
+            map_replies(BuiltIn::Gossip, |count: &mut u64, _, reply| {
                 *count += u64::from(reply == Reply::AddOk);
                 let lost = reply == Reply::AddOk && count.is_multiple_of(2);
                 Some(if lost {
@@ -394,7 +394,7 @@ fn unknown() -> Vec<Case> {
         Case::unknown(
             "answers nothing once the load is over",
             "no final read was answered",
-            map_replies(NodeKind::Gossip, |(), cx, reply| {
+            map_replies(BuiltIn::Gossip, |(), cx, reply| {
                 (cx.now() < Time::from_millis(11_000)).then_some(reply)
             }),
         ),
@@ -413,7 +413,7 @@ fn right() -> Vec<Case> {
     vec![
         Case::right(
             "refuses every other request to add",
-            map_requests(NodeKind::Gossip, |count: &mut u64, _, request| {
+            map_requests(BuiltIn::Gossip, |count: &mut u64, _, request| {
                 *count += 1;
                 // Counters do not serve this request, and refuse it.
                 let refused = matches!(request, Request::Add(_)) && count.is_multiple_of(2);
@@ -422,7 +422,7 @@ fn right() -> Vec<Case> {
         ),
         Case::right(
             "gives no answer to one add in fifty, but counts it",
-            map_replies(NodeKind::Gossip, |count: &mut u64, _, reply| {
+            map_replies(BuiltIn::Gossip, |count: &mut u64, _, reply| {
                 *count += u64::from(reply == Reply::AddOk);
                 (reply != Reply::AddOk || !count.is_multiple_of(50)).then_some(reply)
             }),
@@ -430,11 +430,11 @@ fn right() -> Vec<Case> {
         Case::right("takes a second for everything", node(slowly)),
         Case::right(
             "swaps one sum in a linearizable store",
-            with_service(Service::LinKv, NodeKind::Cas),
+            with_service(Service::LinKv, BuiltIn::Cas),
         ),
         Case::right(
             "adds up the keys of a linearizable store",
-            with_service(Service::LinKv, NodeKind::Keys),
+            with_service(Service::LinKv, BuiltIn::Keys),
         ),
     ]
 }

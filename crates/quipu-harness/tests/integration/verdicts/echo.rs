@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quipu_harness::history::Workload;
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 use quipu_node::{Cx, Event, Reply, ReplyTo, Request, Timer, Value};
 
 use crate::verdicts::case::{Case, assert_verdicts};
@@ -86,35 +86,35 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "cuts texts after 14 characters",
             WRONG,
-            map_replies(NodeKind::Echo, |(), _, reply| {
+            map_replies(BuiltIn::Echo, |(), _, reply| {
                 with_text(&reply, |text| text.chars().take(14).collect())
             }),
         ),
         Case::wrong(
             "answers in capitals",
             WRONG,
-            map_replies(NodeKind::Echo, |(), _, reply| {
+            map_replies(BuiltIn::Echo, |(), _, reply| {
                 with_text(&reply, str::to_uppercase)
             }),
         ),
         Case::wrong(
             "adds a line's end",
             WRONG,
-            map_replies(NodeKind::Echo, |(), _, reply| {
+            map_replies(BuiltIn::Echo, |(), _, reply| {
                 with_text(&reply, |text| format!("{text}\n"))
             }),
         ),
         Case::wrong(
             "sends back what it was sent before",
             WRONG,
-            map_replies(NodeKind::Echo, |before: &mut Option<Reply>, _, reply| {
+            map_replies(BuiltIn::Echo, |before: &mut Option<Reply>, _, reply| {
                 Some(before.replace(reply.clone()).unwrap_or(reply))
             }),
         ),
         Case::wrong(
             "gives no answer to one request in fifty",
             MISSING,
-            map_replies(NodeKind::Echo, |count: &mut u64, _, reply| {
+            map_replies(BuiltIn::Echo, |count: &mut u64, _, reply| {
                 *count += 1;
                 (!count.is_multiple_of(50)).then_some(reply)
             }),
@@ -122,7 +122,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "passes over a request whose text it has just sent back",
             MISSING,
-            map_replies(NodeKind::Echo, |seen: &mut Vec<Reply>, _, reply| {
+            map_replies(BuiltIn::Echo, |seen: &mut Vec<Reply>, _, reply| {
                 let is_new = !seen.iter().rev().take(20).any(|earlier| *earlier == reply);
                 seen.push(reply.clone());
                 is_new.then_some(reply)
@@ -138,14 +138,14 @@ fn wrong_with_strict_texts() -> Vec<Case> {
         Case::wrong(
             "loses all characters beyond ASCII",
             WRONG,
-            map_replies(NodeKind::Echo, |(), _, reply| {
+            map_replies(BuiltIn::Echo, |(), _, reply| {
                 with_text(&reply, |text| text.chars().filter(char::is_ascii).collect())
             }),
         ),
         Case::wrong(
             "ends a text at its first quotation mark",
             WRONG,
-            map_replies(NodeKind::Echo, |(), _, reply| {
+            map_replies(BuiltIn::Echo, |(), _, reply| {
                 with_text(&reply, |text| {
                     text.split('"').next().unwrap_or_default().into()
                 })
@@ -154,7 +154,7 @@ fn wrong_with_strict_texts() -> Vec<Case> {
         Case::wrong(
             "cuts white space off the end",
             WRONG,
-            map_replies(NodeKind::Echo, |(), _, reply| {
+            map_replies(BuiltIn::Echo, |(), _, reply| {
                 with_text(&reply, |text| text.trim_end().into())
             }),
         ),

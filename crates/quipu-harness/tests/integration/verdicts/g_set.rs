@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quipu_harness::history::Workload;
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 use quipu_node::{Cx, ErrorKind, Event, PeerMessage, Reply, ReplyTo, Request, Timer, Value};
 
 use crate::verdicts::case::{Case, assert_verdicts};
@@ -107,7 +107,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "keeps the last two digits of an element",
             LOST,
-            map_requests(NodeKind::GSet, |(), _, request| match request {
+            map_requests(BuiltIn::GSet, |(), _, request| match request {
                 Request::AddElement(element) => {
                     Request::AddElement(Value::from(element.as_int().unwrap_or_default() % 100))
                 }
@@ -130,7 +130,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "shows nothing at n2",
             LOST,
-            map_replies(NodeKind::GSet, |(), cx, reply| {
+            map_replies(BuiltIn::GSet, |(), cx, reply| {
                 let empty = cx.me().as_str() == "n2" && matches!(reply, Reply::Elements(_));
                 Some(if empty {
                     Reply::Elements([].into())
@@ -147,7 +147,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "keeps one bit for each ten elements",
             NEVER_ADDED,
-            map_replies(NodeKind::GSet, |(), _, reply| {
+            map_replies(BuiltIn::GSet, |(), _, reply| {
                 let Reply::Elements(elements) = &reply else {
                     return Some(reply);
                 };
@@ -177,7 +177,7 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "takes five elements and refuses the others",
             "refuses nearly all requests",
-            map_requests(NodeKind::GSet, |count: &mut u64, _, request| {
+            map_requests(BuiltIn::GSet, |count: &mut u64, _, request| {
                 let is_add = matches!(request, Request::AddElement(_));
                 *count += u64::from(is_add);
                 if *count > 5 && is_add {
@@ -190,7 +190,7 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "refuses elements and keeps them",
             "a refused change",
-            map_replies(NodeKind::GSet, |count: &mut u64, _, reply| {
+            map_replies(BuiltIn::GSet, |count: &mut u64, _, reply| {
                 *count += 1;
                 let refused = reply == Reply::AddOk && count.is_multiple_of(10);
                 Some(if refused {
@@ -204,7 +204,7 @@ fn wrong_if_strict() -> Vec<Case> {
             "shows an old state every tenth time",
             "an older state",
             map_replies(
-                NodeKind::GSet,
+                BuiltIn::GSet,
                 |old: &mut Vec<Reply>, _, reply| match reply {
                     Reply::Elements(_) => {
                         old.push(reply.clone());
@@ -226,14 +226,14 @@ fn right() -> Vec<Case> {
     vec![
         Case::right(
             "gives no answer to one add in twenty, but keeps the element",
-            map_replies(NodeKind::GSet, |count: &mut u64, _, reply| {
+            map_replies(BuiltIn::GSet, |count: &mut u64, _, reply| {
                 *count += 1;
                 (reply != Reply::AddOk || !count.is_multiple_of(20)).then_some(reply)
             }),
         ),
         Case::right(
             "refuses every third element",
-            map_requests(NodeKind::GSet, |count: &mut u64, _, request| {
+            map_requests(BuiltIn::GSet, |count: &mut u64, _, request| {
                 *count += 1;
                 // Sets do not serve this request, and refuse it.
                 let refused = matches!(request, Request::AddElement(_)) && count.is_multiple_of(3);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quipu_harness::history::{NemesisKind, Options, Workload};
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::{BuiltIn, NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Settings};
 use quipu_node::{Cx, ErrorKind, Event, LogOffsets, LogReply, LogRequest, Reply, Request, Value};
 
 use crate::verdicts::case::{Case, assert_verdicts};
@@ -164,7 +164,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "overwrites the logs of others",
             "the same offset",
-            map_replies(NodeKind::LossyKafka, |(), _, reply| Some(reply)),
+            map_replies(BuiltIn::LossyKafka, |(), _, reply| Some(reply)),
         ),
         Case::wrong(
             "forgets its logs when it is killed",
@@ -189,7 +189,7 @@ fn wrong() -> Vec<Case> {
             "puts every tenth message into another log",
             "nobody sent",
             map_requests(
-                NodeKind::Kafka,
+                BuiltIn::Kafka,
                 |count: &mut u32, _, request| match request {
                     Request::Log(LogRequest::Send { key, message }) => {
                         *count += 1;
@@ -212,7 +212,7 @@ fn wrong_polls() -> Vec<Case> {
         Case::wrong(
             "never shows the third message of a log",
             "lost",
-            map_replies(NodeKind::Kafka, |(), _, reply| {
+            map_replies(BuiltIn::Kafka, |(), _, reply| {
                 Some(map_polled(reply, |messages| {
                     messages.retain(|(offset, _)| *offset != 2);
                 }))
@@ -221,7 +221,7 @@ fn wrong_polls() -> Vec<Case> {
         Case::wrong(
             "never shows the tenth message of a log and those after it",
             "lost",
-            map_replies(NodeKind::Kafka, |(), _, reply| {
+            map_replies(BuiltIn::Kafka, |(), _, reply| {
                 Some(map_polled(reply, |messages| {
                     messages.retain(|(offset, _)| *offset < 9);
                 }))
@@ -230,28 +230,28 @@ fn wrong_polls() -> Vec<Case> {
         Case::wrong(
             "polls the newest messages first",
             "out of order",
-            map_replies(NodeKind::Kafka, |(), _, reply| {
+            map_replies(BuiltIn::Kafka, |(), _, reply| {
                 Some(map_polled(reply, |messages| messages.reverse()))
             }),
         ),
         Case::wrong(
             "begins each poll one message too early",
             "out of order",
-            map_requests(NodeKind::Kafka, |(), _, request| {
+            map_requests(BuiltIn::Kafka, |(), _, request| {
                 map_poll_offsets(request, |offset| *offset = offset.saturating_sub(1))
             }),
         ),
         Case::wrong(
             "skips a message in every other poll",
             "skip",
-            map_requests(NodeKind::Kafka, |(), _, request| {
+            map_requests(BuiltIn::Kafka, |(), _, request| {
                 map_poll_offsets(request, |offset| *offset += *offset % 2)
             }),
         ),
         Case::wrong(
             "reports every fifth send as failed",
             "send had failed",
-            map_replies(NodeKind::Kafka, |count: &mut u32, _, reply| {
+            map_replies(BuiltIn::Kafka, |count: &mut u32, _, reply| {
                 let is_sent = matches!(reply, Reply::Log(LogReply::Sent(_)));
                 *count += u32::from(is_sent);
                 let is_denied = is_sent && count.is_multiple_of(5);
@@ -265,7 +265,7 @@ fn wrong_polls() -> Vec<Case> {
         Case::wrong_if_strict(
             "invents committed offsets",
             "never committed",
-            map_replies(NodeKind::Kafka, |(), _, reply| {
+            map_replies(BuiltIn::Kafka, |(), _, reply| {
                 Some(map_committed(reply, |offset| *offset += 3))
             }),
         ),
@@ -283,7 +283,7 @@ fn right() -> Vec<Case> {
         Case::right(
             "uses every third offset only",
             map_requests_and_replies(
-                NodeKind::Kafka,
+                BuiltIn::Kafka,
                 |(), _, request| match request {
                     Request::Log(LogRequest::CommitOffsets(mut offsets)) => {
                         for offset in offsets.values_mut() {
@@ -310,18 +310,18 @@ fn right() -> Vec<Case> {
         ),
         Case::right(
             "returns one message at a time",
-            map_replies(NodeKind::Kafka, |(), _, reply| {
+            map_replies(BuiltIn::Kafka, |(), _, reply| {
                 Some(map_polled(reply, |messages| messages.truncate(1)))
             }),
         ),
         Case::right(
             "swaps logs in a store",
-            map_replies(NodeKind::Kafka, |(), _, reply| Some(reply)),
+            map_replies(BuiltIn::Kafka, |(), _, reply| Some(reply)),
         )
         .with(with_faults),
         Case::right(
             "owns some of the logs",
-            map_replies(NodeKind::OwnedKafka, |(), _, reply| Some(reply)),
+            map_replies(BuiltIn::OwnedKafka, |(), _, reply| Some(reply)),
         )
         .with(with_faults),
     ]
@@ -332,7 +332,7 @@ fn wrong_commits() -> Vec<Case> {
         Case::wrong_if_strict(
             "forgets committed offsets",
             "forgets committed offsets",
-            map_replies(NodeKind::Kafka, |(), _, reply| match reply {
+            map_replies(BuiltIn::Kafka, |(), _, reply| match reply {
                 Reply::Log(LogReply::CommittedOffsets(_)) => {
                     Some(Reply::Log(LogReply::CommittedOffsets(LogOffsets::new())))
                 }
@@ -355,7 +355,7 @@ fn wrong_commits() -> Vec<Case> {
         Case::wrong_if_strict(
             "keeps committed offsets to itself",
             "do not reach the other nodes",
-            map_replies(NodeKind::OwnedKafka, |(), _, reply| Some(reply)),
+            map_replies(BuiltIn::OwnedKafka, |(), _, reply| Some(reply)),
         )
         .with(thorough),
     ]
@@ -370,7 +370,7 @@ fn right_commits() -> Vec<Case> {
     vec![
         Case::right(
             "commits the next offset instead of the last one",
-            map_replies(NodeKind::Kafka, |(), _, reply| {
+            map_replies(BuiltIn::Kafka, |(), _, reply| {
                 Some(map_committed(reply, |offset| *offset += 1))
             }),
         ),
@@ -384,7 +384,7 @@ fn right_commits() -> Vec<Case> {
         }),
         Case::right(
             "leaves out committed offsets of 0",
-            map_replies(NodeKind::Kafka, |(), _, mut reply| {
+            map_replies(BuiltIn::Kafka, |(), _, mut reply| {
                 if let Reply::Log(LogReply::CommittedOffsets(offsets)) = &mut reply {
                     offsets.retain(|_, offset| *offset > 0);
                 }
@@ -398,7 +398,7 @@ fn right_commits() -> Vec<Case> {
         }),
         Case::right(
             "does not always know whether it has committed offsets",
-            map_replies(NodeKind::Kafka, |count: &mut u32, _, reply| {
+            map_replies(BuiltIn::Kafka, |count: &mut u32, _, reply| {
                 *count += u32::from(reply == Reply::Log(LogReply::OffsetsCommitted));
                 let is_indeterminate =
                     reply == Reply::Log(LogReply::OffsetsCommitted) && count.is_multiple_of(3);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quipu_harness::history::{LatencyDistribution, NemesisKind, Workload};
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 use quipu_node::{Answer, Cx, ErrorKind, Event, KvRequest, Reply, Request, Value};
 
 use crate::verdicts::case::{Case, assert_verdicts};
@@ -97,7 +97,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "reads old states of a store",
             WRONG,
-            map_replies(NodeKind::StaleKv, |(), _, reply| Some(reply)),
+            map_replies(BuiltIn::StaleKv, |(), _, reply| Some(reply)),
         ),
         Case::wrong(
             "forgets its registers when it is killed",
@@ -113,7 +113,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "swaps whatever is there",
             WRONG,
-            map_requests(NodeKind::LinKv, |(), _, request| {
+            map_requests(BuiltIn::LinKv, |(), _, request| {
                 kv(request, |request| match request {
                     KvRequest::CompareAndSwap { key, to, .. } => {
                         KvRequest::Write { key, value: to }
@@ -125,7 +125,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "acknowledges swaps that failed",
             WRONG,
-            map_replies(NodeKind::LinKv, |(), _, reply| {
+            map_replies(BuiltIn::LinKv, |(), _, reply| {
                 let failed = is_error(&reply, ErrorKind::PreconditionFailed);
                 Some(if failed {
                     Reply::Kv(Answer::Swapped)
@@ -137,7 +137,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "reports every third swap as failed",
             WRONG,
-            map_replies(NodeKind::LinKv, |count: &mut u32, _, reply| {
+            map_replies(BuiltIn::LinKv, |count: &mut u32, _, reply| {
                 *count += u32::from(reply == Reply::Kv(Answer::Swapped));
                 let is_denied = reply == Reply::Kv(Answer::Swapped) && count.is_multiple_of(3);
                 let denial = || Reply::error(ErrorKind::PreconditionFailed, "another value");
@@ -148,7 +148,7 @@ fn wrong() -> Vec<Case> {
             "repeats the value that it read before",
             WRONG,
             map_replies(
-                NodeKind::LinKv,
+                BuiltIn::LinKv,
                 |last: &mut Option<Reply>, _, reply| match &reply {
                     Reply::Kv(Answer::Value(_)) => last.replace(reply.clone()).or(Some(reply)),
                     _ => Some(reply),
@@ -158,7 +158,7 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "takes 0 for an absent value",
             WRONG,
-            map_replies(NodeKind::LinKv, |(), _, reply| {
+            map_replies(BuiltIn::LinKv, |(), _, reply| {
                 let is_zero = reply == Reply::Kv(Answer::Value(0_i64.into()));
                 Some(if is_zero {
                     Reply::error(ErrorKind::KeyDoesNotExist, "absent")
@@ -191,7 +191,7 @@ fn right() -> Vec<Case> {
         .with(|options| options.node_count = 1),
         Case::right(
             "serves many clients that compete",
-            map_replies(NodeKind::LinKv, |(), _, reply| Some(reply)),
+            map_replies(BuiltIn::LinKv, |(), _, reply| Some(reply)),
         )
         .with(|options| {
             options.concurrency = 12;
@@ -201,7 +201,7 @@ fn right() -> Vec<Case> {
         }),
         Case::right(
             "stores its registers under other names",
-            map_requests(NodeKind::LinKv, |(), _, request| {
+            map_requests(BuiltIn::LinKv, |(), _, request| {
                 kv(request, |request| match request {
                     KvRequest::Read { key } => KvRequest::Read {
                         key: Value::text(key.to_string()),

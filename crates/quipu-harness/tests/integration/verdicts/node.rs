@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::{NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Settings};
 use quipu_node::{Cx, Effect, Event, Identity, Node, NodeHost, Reply, Request, Rng, Service};
 
 /// A node that consists of one function and a state. The state is lost when the node is killed.
@@ -30,7 +30,7 @@ impl<S: Send> Node for Function<S> {
 /// A built-in node whose incoming requests pass through `request` first. To make the node refuse a request, the cases
 /// replace it by one of another workload, such as `Request::Checkout`.
 pub(crate) fn map_requests<S: Default + Send + 'static>(
-    kind: NodeKind,
+    kind: BuiltIn,
     request: fn(&mut S, &Cx<'_>, Request) -> Request,
 ) -> MakeNode {
     map_requests_and_replies(kind, request, |_, _, reply| Some(reply))
@@ -38,7 +38,7 @@ pub(crate) fn map_requests<S: Default + Send + 'static>(
 
 /// A built-in node whose replies pass through `reply`, which returns `None` to drop one.
 pub(crate) fn map_replies<S: Default + Send + 'static>(
-    kind: NodeKind,
+    kind: BuiltIn,
     reply: fn(&mut S, &Cx<'_>, Reply) -> Option<Reply>,
 ) -> MakeNode {
     map_requests_and_replies(kind, |_, _, request| request, reply)
@@ -46,7 +46,7 @@ pub(crate) fn map_replies<S: Default + Send + 'static>(
 
 /// A built-in node with altered requests and answers. Both functions share a state.
 pub(crate) fn map_requests_and_replies<S: Default + Send + 'static>(
-    kind: NodeKind,
+    kind: BuiltIn,
     request: fn(&mut S, &Cx<'_>, Request) -> Request,
     reply: fn(&mut S, &Cx<'_>, Reply) -> Option<Reply>,
 ) -> MakeNode {
@@ -63,7 +63,7 @@ pub(crate) fn map_requests_and_replies<S: Default + Send + 'static>(
 }
 
 /// A built-in node that sends its RPCs to this service instead of its usual one.
-pub(crate) fn with_service(service: Service, kind: NodeKind) -> MakeNode {
+pub(crate) fn with_service(service: Service, kind: BuiltIn) -> MakeNode {
     Arc::new(move || {
         Box::new(Altered {
             kind,
@@ -77,7 +77,7 @@ pub(crate) fn with_service(service: Service, kind: NodeKind) -> MakeNode {
 }
 
 struct Altered<S> {
-    kind: NodeKind,
+    kind: BuiltIn,
     /// The built-in node; `None` until the first event.
     host: Option<NodeHost>,
     state: S,

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use quipu_harness::history::Workload;
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 use quipu_node::{ChangeKind, Cx, ErrorKind, Reply, Request, Value};
 
 use crate::verdicts::case::{Case, assert_verdicts};
@@ -242,7 +242,7 @@ fn wrong_merges() -> Vec<Case> {
         Case::unknown(
             "leaves a remove of each element without an answer, and never shows the element again",
             "inconclusive",
-            map_requests_and_replies(NodeKind::OrSet, record_removed, hide_removed),
+            map_requests_and_replies(BuiltIn::OrSet, record_removed, hide_removed),
         )
         .with(single_node),
     ]

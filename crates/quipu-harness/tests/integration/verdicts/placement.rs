@@ -10,7 +10,7 @@ use quipu_harness::run::placement::{FaultSearch, Trial};
 use quipu_harness::run::reliance::Reliance;
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings};
+use quipu_node::nodes::{BuiltIn, Fence, Settings};
 use quipu_node::{Event, Node, Reply, Request, Time};
 use quipu_sim::TraceKind;
 
@@ -119,7 +119,7 @@ fn correct_counters_survive_every_fault_and_are_classified() {
         (reading(Reads::Fenced), Reliance::MaelstromStore),
         (reading(Reads::PolledWithFence), Reliance::MaelstromStore),
         (
-            built_in(NodeKind::Keys, |it| it.fence = Fence::Fresh),
+            built_in(BuiltIn::Keys, |it| it.fence = Fence::Fresh),
             Reliance::MaelstromStore,
         ),
         (named("slots"), Reliance::MaelstromStore),
@@ -142,8 +142,8 @@ fn correct_counters_survive_every_fault_and_are_classified() {
 fn a_fence_that_changes_nothing_is_luck_and_a_counter_in_memory_has_no_class() {
     let classify = |make| Reliance::find(1, &mut |options| execute(&make, options)).expect("runs");
     for make in [
-        built_in(NodeKind::Cas, |it| it.fence = Fence::Identity),
-        built_in(NodeKind::Cas, |it| it.fence = Fence::Constant),
+        built_in(BuiltIn::Cas, |it| it.fence = Fence::Identity),
+        built_in(BuiltIn::Cas, |it| it.fence = Fence::Constant),
         swap_counter(Ack::WhenStored, Reads::FencedWithLastSum),
     ] {
         assert_eq!(classify(make), Some(Reliance::LuckyReads));

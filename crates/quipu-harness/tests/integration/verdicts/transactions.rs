@@ -8,7 +8,7 @@ use quipu_harness::history::{Challenge, NemesisKind, Operation, Options, Plan, W
 use quipu_harness::run::placement::FaultSearch;
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 use quipu_node::{
     Cx, ErrorKind, Event, MicroKind, MicroOperation, PeerMessage, Reply, Request, Time, Timer,
     Value,
@@ -132,7 +132,7 @@ fn a_refused_final_write_is_repeated_until_it_succeeds() {
         ..Options::default()
     };
     with_replication_checks(&mut options);
-    let make = map_requests(NodeKind::Txn, refuse_final_writes::<2>);
+    let make = map_requests(BuiltIn::Txn, refuse_final_writes::<2>);
     let (run, _) = simulate(&options, &Plan::Random, world_seed(1), &make, false).expect("a run");
 
     let finals = run.history.iter().filter(|op| op.is_final && op.node == 0);
@@ -509,7 +509,7 @@ fn without_lost_updates(options: &mut Options) {
     options.rate = 200.0;
 }
 
-fn built_in(kind: NodeKind) -> MakeNode {
+fn built_in(kind: BuiltIn) -> MakeNode {
     map_replies(kind, |(), _, reply| Some(reply))
 }
 
@@ -524,7 +524,7 @@ fn lists() -> Vec<Case> {
         Case::wrong(
             "reads old states of a store",
             OUTDATED,
-            built_in(NodeKind::StaleTxn),
+            built_in(BuiltIn::StaleTxn),
         )
         .with(|options| {
             options.latency = 0;
@@ -533,7 +533,7 @@ fn lists() -> Vec<Case> {
         Case::wrong(
             "appends the elements of refused transactions",
             ABORTED,
-            map_replies(NodeKind::LinTxn, report_every_third_as_conflict),
+            map_replies(BuiltIn::LinTxn, report_every_third_as_conflict),
         ),
         Case::wrong(
             "does not show a transaction its own appends",
@@ -544,28 +544,28 @@ fn lists() -> Vec<Case> {
         Case::wrong(
             "shows lists backwards",
             "in different orders",
-            map_replies(NodeKind::LinTxn, |(), _, reply| {
+            map_replies(BuiltIn::LinTxn, |(), _, reply| {
                 with_lists(reply, |elements| elements.reverse())
             }),
         ),
         Case::wrong(
             "repeats the last element of a list",
             "an element twice",
-            map_replies(NodeKind::LinTxn, |(), _, reply| {
+            map_replies(BuiltIn::LinTxn, |(), _, reply| {
                 with_lists(reply, |elements| elements.extend(elements.last().cloned()))
             }),
         ),
         Case::wrong(
             "invents an element",
             "never written",
-            map_replies(NodeKind::LinTxn, |(), _, reply| {
+            map_replies(BuiltIn::LinTxn, |(), _, reply| {
                 with_lists(reply, |elements| elements.push((-7_i64).into()))
             }),
         ),
         Case::wrong(
             "executes only the first operation",
             "does not repeat the operations",
-            map_requests(NodeKind::LinTxn, |(), _, request| match request {
+            map_requests(BuiltIn::LinTxn, |(), _, request| match request {
                 Request::Transact(operations) => Request::Transact(operations[..1].into()),
                 other => other,
             }),
@@ -595,12 +595,12 @@ fn lists() -> Vec<Case> {
         .with(single_node),
         Case::right(
             "keeps all lists in one value of a linearizable store",
-            built_in(NodeKind::LinTxn),
+            built_in(BuiltIn::LinTxn),
         )
         .with(with_faults),
         Case::right(
             "reads old states, which serializable allows",
-            built_in(NodeKind::StaleTxn),
+            built_in(BuiltIn::StaleTxn),
         )
         .with(|options| {
             options.consistency_models = "serializable".parse().expect("a known model");
@@ -609,7 +609,7 @@ fn lists() -> Vec<Case> {
 }
 
 fn registers() -> Vec<Case> {
-    let gossiped = || built_in(NodeKind::Txn);
+    let gossiped = || built_in(BuiltIn::Txn);
     vec![
         Case::wrong(
             "keeps its registers to itself",
@@ -631,7 +631,7 @@ fn registers() -> Vec<Case> {
         Case::wrong(
             "gossips the writes of refused transactions",
             ABORTED,
-            built_in(NodeKind::DirtyTxn),
+            built_in(BuiltIn::DirtyTxn),
         )
         .with(read_committed),
         Case::wrong(
@@ -652,7 +652,7 @@ fn registers() -> Vec<Case> {
         Case::wrong(
             "writes the registers of refused transactions",
             ABORTED,
-            map_replies(NodeKind::LinTxn, report_every_third_as_conflict),
+            map_replies(BuiltIn::LinTxn, report_every_third_as_conflict),
         ),
         Case::unknown(
             "ignores all writes",
@@ -672,7 +672,7 @@ fn registers() -> Vec<Case> {
         }),
         Case::right(
             "keeps all registers in one value of a linearizable store",
-            built_in(NodeKind::LinTxn),
+            built_in(BuiltIn::LinTxn),
         )
         .with(with_faults),
     ]
@@ -707,7 +707,7 @@ fn replication() -> Vec<Case> {
         }),
         Case::right(
             "replicates only after a partition that lasts for the whole load",
-            built_in(NodeKind::Txn),
+            built_in(BuiltIn::Txn),
         )
         .with(|options| {
             with_replication_checks_and_partitions(options);
@@ -716,17 +716,17 @@ fn replication() -> Vec<Case> {
         }),
         Case::right(
             "reads old states of a store until it writes",
-            built_in(NodeKind::StaleTxn),
+            built_in(BuiltIn::StaleTxn),
         )
         .with(with_replication_checks),
         Case::right(
             "reads old states of a store, and refuses its final write three times",
-            map_requests(NodeKind::StaleTxn, refuse_final_writes::<3>),
+            map_requests(BuiltIn::StaleTxn, refuse_final_writes::<3>),
         )
         .with(with_replication_checks),
         Case::right(
             "refuses every final write, but is up to date",
-            map_requests(NodeKind::Txn, refuse_final_writes::<{ u32::MAX }>),
+            map_requests(BuiltIn::Txn, refuse_final_writes::<{ u32::MAX }>),
         )
         .with(with_replication_checks),
     ]

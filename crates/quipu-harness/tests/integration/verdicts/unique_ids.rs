@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quipu_harness::history::{NemesisKind, Workload};
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::NodeKind;
+use quipu_node::nodes::BuiltIn;
 use quipu_node::{Cx, ErrorKind, Event, Reply, ReplyTo, Timer, Value};
 
 use crate::verdicts::case::{Case, assert_verdicts};
@@ -148,14 +148,14 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "never answers at n1",
             "a node never answers",
-            map_replies(NodeKind::UniqueIds, |(), cx, reply| {
+            map_replies(BuiltIn::UniqueIds, |(), cx, reply| {
                 (cx.me().as_str() != "n1").then_some(reply)
             }),
         ),
         Case::wrong_if_strict(
             "never answers at n1, where others are killed",
             "a node never answers",
-            map_replies(NodeKind::UniqueIds, |(), cx, reply| {
+            map_replies(BuiltIn::UniqueIds, |(), cx, reply| {
                 (cx.me().as_str() != "n1").then_some(reply)
             }),
         )
@@ -166,7 +166,7 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "makes ten ids and then no more",
             "refuses nearly all requests",
-            map_replies(NodeKind::UniqueIds, |count: &mut u64, _, reply| {
+            map_replies(BuiltIn::UniqueIds, |count: &mut u64, _, reply| {
                 *count += 1;
                 Some(if *count > 10 {
                     Reply::error(ErrorKind::Abort, "no more")
@@ -198,7 +198,7 @@ fn right() -> Vec<Case> {
         ),
         Case::right(
             "gives no answer to one request in twenty",
-            map_replies(NodeKind::UniqueIds, |count: &mut u64, _, reply| {
+            map_replies(BuiltIn::UniqueIds, |count: &mut u64, _, reply| {
                 *count += 1;
                 (!count.is_multiple_of(20)).then_some(reply)
             }),

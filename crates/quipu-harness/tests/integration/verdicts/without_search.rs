@@ -9,7 +9,7 @@ use quipu_harness::check::Validity;
 use quipu_harness::history::{Challenge, Operation, Options, Plan};
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
-use quipu_node::nodes::{Fence, NodeKind};
+use quipu_node::nodes::{BuiltIn, Fence};
 use quipu_node::{Cx, Event, KvRequest, Node, Reply, ReplyTo, Request, RpcId, Service, Value};
 
 use crate::verdicts::challenges::built_in;
@@ -51,7 +51,7 @@ fn a_counter_that_only_reads_again_is_refused() {
 
 #[test]
 fn a_counter_that_never_answers_a_read_of_the_empty_store_is_refused() {
-    let make = map_replies(NodeKind::Slots, |(), _, reply| {
+    let make = map_replies(BuiltIn::Slots, |(), _, reply| {
         (reply != Reply::Counter(0)).then_some(reply)
     });
     assert_eq!(unmet_goals(&make, 1, true).first(), Some(&"availability"));
@@ -132,11 +132,11 @@ fn counters_that_fence_or_poll_pass_with_every_seed() {
         ),
         (
             "fenced keys",
-            built_in(NodeKind::Keys, |settings| settings.fence = Fence::Fresh),
+            built_in(BuiltIn::Keys, |settings| settings.fence = Fence::Fresh),
         ),
-        ("locked", built_in(NodeKind::Locked, |_| {})),
-        ("slots", built_in(NodeKind::Slots, |_| {})),
-        ("chain", built_in(NodeKind::Chain, |_| {})),
+        ("locked", built_in(BuiltIn::Locked, |_| {})),
+        ("slots", built_in(BuiltIn::Slots, |_| {})),
+        ("chain", built_in(BuiltIn::Chain, |_| {})),
     ];
     for (name, make) in correct {
         for seed in 0..20 {

@@ -15,7 +15,7 @@ use quipu_harness::model_check::{
 use quipu_harness::text::{counted, with_commas};
 use quipu_harness::world::MakeNode;
 use quipu_harness::world::stepped::{Launcher, Simulated};
-use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Settings, Storage};
+use quipu_node::nodes::{BuiltIn, Fence, Settings, Storage};
 use serde_json::{Value as Json, json};
 
 use super::search_rows::{ROWS, Row};
@@ -157,12 +157,7 @@ impl SearchCommand {
         if !kind.serves().contains(&"g-counter") {
             return Err(Exit::usage(format!("--node: {kind} is not a counter")));
         }
-        if self.from_zero
-            && !matches!(
-                kind,
-                BuiltIn::Kind(NodeKind::Lossy | NodeKind::Cas | NodeKind::Keys)
-            )
-        {
+        if self.from_zero && !matches!(kind, BuiltIn::Lossy | BuiltIn::Cas | BuiltIn::Keys) {
             return Err(Exit::usage(format!(
                 "--from-zero: {kind} does not store plain numbers"
             )));
@@ -438,7 +433,7 @@ impl SearchCommand {
 /// Returns the property that a node must satisfy.
 const fn property(kind: BuiltIn) -> Property {
     match kind {
-        BuiltIn::Kind(NodeKind::Chain) | BuiltIn::Versioned => Property::Linearizable,
+        BuiltIn::Chain | BuiltIn::Versioned => Property::Linearizable,
         _ => Property::CompleteReads,
     }
 }

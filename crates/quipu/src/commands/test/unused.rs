@@ -6,7 +6,7 @@ use clap::builder::Resettable;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use quipu_harness::history::{NemesisKind, Options, Workload};
-use quipu_node::nodes::{BuiltIn, NodeKind};
+use quipu_node::nodes::BuiltIn;
 
 use super::NodeUnderTest;
 use crate::terminal::eprint_line;
@@ -173,44 +173,43 @@ fn is_used(name: &str, options: &Options) -> bool {
 
 /// True if the node uses all settings of gossip.
 const fn gossips(node: BuiltIn) -> bool {
-    use NodeKind::{
+    use BuiltIn::{
         BoundedCounter, Broadcast, Cart, DirtyTxn, GSet, Gossip, MvRegister, OrSet, OwnedKafka,
-        Text, Txn,
+        ReplicatedKafka, Text, Txn,
     };
     matches!(
         node,
-        BuiltIn::ReplicatedKafka
-            | BuiltIn::Kind(
-                Gossip
-                    | Broadcast
-                    | GSet
-                    | OrSet
-                    | MvRegister
-                    | Cart
-                    | BoundedCounter
-                    | Text
-                    | Txn
-                    | DirtyTxn
-                    | OwnedKafka
-            )
+        Gossip
+            | Broadcast
+            | GSet
+            | OrSet
+            | MvRegister
+            | Cart
+            | BoundedCounter
+            | Text
+            | Txn
+            | DirtyTxn
+            | OwnedKafka
+            | ReplicatedKafka
     )
 }
 
 /// False if the flag applies only to other built-in nodes.
 fn is_used_by_node(name: &str, node: BuiltIn) -> bool {
-    use BuiltIn::{FullState, Kind, LeaderLock, Quorum};
-    use NodeKind::{Cas, Echo, Keys, Locked, Lossy, Store, StoreSet, UniqueIds};
+    use BuiltIn::{
+        Cas, Echo, FullState, Keys, LeaderLock, Locked, Lossy, Quorum, Store, StoreSet, UniqueIds,
+    };
     match name {
-        "fence" => matches!(node, Kind(Lossy | Cas | Keys)),
-        "blind-retry" => node == Kind(Cas),
-        "lease" | "no-fencing" => matches!(node, Kind(Locked) | LeaderLock),
+        "fence" => matches!(node, Lossy | Cas | Keys),
+        "blind-retry" => node == Cas,
+        "lease" | "no-fencing" => matches!(node, Locked | LeaderLock),
         "overlay" | "gossip-interval" => gossips(node),
         "flush" | "fanout" => gossips(node) || node == FullState,
         "question-timeout" | "seq-kv" => {
             !gossips(node)
                 && !matches!(
                     node,
-                    Kind(Echo | UniqueIds | Store | StoreSet) | FullState | Quorum
+                    Echo | UniqueIds | Store | StoreSet | FullState | Quorum
                 )
         }
         _ => true,

@@ -39,7 +39,7 @@ fn an_idle_node_stays_behind_however_often_it_reads() {
 
 #[test]
 fn a_read_that_needs_an_earlier_add_fails_alone() {
-    let make = map_replies(NodeKind::Slots, |(), _, reply| match reply {
+    let make = map_replies(BuiltIn::Slots, |(), _, reply| match reply {
         Reply::Counter(0) => Some(Reply::error(ErrorKind::Crash, "no key")),
         reply => Some(reply),
     });

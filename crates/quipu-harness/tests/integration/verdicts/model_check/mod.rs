@@ -14,7 +14,7 @@ use quipu_harness::model_check::{
 };
 use quipu_harness::world::MakeNode;
 use quipu_harness::world::stepped::Simulated;
-use quipu_node::nodes::{Fence, NodeKind};
+use quipu_node::nodes::{BuiltIn, Fence};
 use quipu_node::{ErrorKind, Event, Node, NodeId, PeerMessage, Reply, Request, Time, Timer, Value};
 
 use crate::verdicts::challenges::built_in;
@@ -147,7 +147,7 @@ fn a_restarted_node_must_accept_adds() {
 
 #[test]
 fn a_node_that_never_answers_fails_with_one_add() {
-    let make = map_replies(NodeKind::Cas, |(), _, reply| {
+    let make = map_replies(BuiltIn::Cas, |(), _, reply| {
         (reply != Reply::AddOk).then_some(reply)
     });
     let found = refusal(&make, &challenge_4()).expect("a counterexample");
@@ -160,7 +160,7 @@ fn a_node_may_refuse_adds_for_a_while_but_not_for_good() {
     let mut spec = challenge_4();
     spec.stale_final_reads = false;
     let refusing = |make: &MakeNode| searched(make, &spec, ONE_OPERATION).counterexample;
-    let at_first = map_replies(NodeKind::Cas, |(), cx, reply| match reply {
+    let at_first = map_replies(BuiltIn::Cas, |(), cx, reply| match reply {
         Reply::AddOk if cx.now() < Time::from_millis(1000) => {
             Some(Reply::error(ErrorKind::Crash, "starting"))
         }
@@ -168,7 +168,7 @@ fn a_node_may_refuse_adds_for_a_while_but_not_for_good() {
     });
     assert!(refusing(&at_first).is_none());
 
-    let for_good = map_replies(NodeKind::Cas, |(), _, reply| match reply {
+    let for_good = map_replies(BuiltIn::Cas, |(), _, reply| match reply {
         Reply::AddOk => Some(Reply::error(ErrorKind::Crash, "broken")),
         reply => Some(reply),
     });
@@ -258,8 +258,8 @@ fn correct_counters_and_those_that_poll_pass() {
         reading(Reads::Polled),
         reading(Reads::Fenced),
         reading(Reads::PolledWithFence),
-        built_in(NodeKind::Keys, |it| it.fence = Fence::Fresh),
-        built_in(NodeKind::Cas, |it| it.fence = Fence::Fresh),
+        built_in(BuiltIn::Keys, |it| it.fence = Fence::Fresh),
+        built_in(BuiltIn::Cas, |it| it.fence = Fence::Fresh),
         named("slots"),
         named("locked"),
         named("chain"),
@@ -312,7 +312,7 @@ fn current_reads_need_a_fence_that_changes_the_store() {
 
 #[test]
 fn a_blind_retry_is_wrong_only_if_answers_are_lost_or_slow() {
-    let make = built_in(NodeKind::Cas, |it| {
+    let make = built_in(BuiltIn::Cas, |it| {
         it.blind_retry = true;
         it.fence = Fence::Fresh;
     });
@@ -338,7 +338,7 @@ fn a_blind_retry_is_wrong_only_if_answers_are_lost_or_slow() {
 /// In a search, n1's clock is 50 ms ahead. A failure that needs this is dismissed by the replay.
 #[test]
 fn a_shortcut_of_the_search_never_refuses_a_node() {
-    let make = map_replies(NodeKind::Cas, |(), cx, reply| match reply {
+    let make = map_replies(BuiltIn::Cas, |(), cx, reply| match reply {
         Reply::Counter(sum)
             if (Time::from_millis(50)..Time::from_millis(100)).contains(&cx.now()) =>
         {

@@ -1,15 +1,16 @@
 //! Checks the declared fault model of each built-in node in both directions, and the manual's table of them.
 //!
-//! `QUIPU_MANUAL=write` rewrites the table.
+//! `QUIPU_MANUAL=write` rewrites the table. `QUIPU_TIMES=30` runs 30 times as many seeds with all tolerated faults.
 
 use std::path::Path;
+use std::sync::Arc;
 
+use quipu::build_node;
 use quipu_harness::history::{LatencyDistribution, NemesisKind, Options, Plan, SeqKv};
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::workload::is_unavailability;
-use quipu_node::nodes::{BuiltIn, FaultKind, FaultModel, Fence, NodeKind, Settings, Storage};
-
-use crate::exploring::{challenge_options, node_with, seed_factor};
+use quipu_harness::world::MakeNode;
+use quipu_node::nodes::{BuiltIn, FaultKind, FaultModel, Fence, Settings, Storage};
 
 /// The number of seeds within which a declared failure must appear.
 const MAX_SEEDS: u64 = 1000;
@@ -45,7 +46,7 @@ fn variants() -> Vec<Variant> {
     ];
 
     let mut variants = Vec::new();
-    for node in BuiltIn::all() {
+    for node in BuiltIn::ALL {
         for (flag, settings) in &flags {
             let model = node.fault_model(settings);
             if flag.is_empty() || model != node.fault_model(&default()) {
@@ -64,23 +65,21 @@ fn variants() -> Vec<Variant> {
 impl Variant {
     /// Runs each of the node's workloads with the faults, and describes the first wrong answer.
     fn wrong_answer(&self, faults: &[FaultKind], seed: u64) -> Option<String> {
-        let make = node_with(self.node, self.settings.clone());
-        // These refuse all requests unless the whole workspace is built, which enables their feature.
-        let may_be_absent = matches!(
-            self.node,
-            BuiltIn::Kind(NodeKind::Store | NodeKind::StoreSet)
-        );
+        let (node, settings) = (self.node, self.settings.clone());
+        let make: MakeNode = Arc::new(move || build_node(node, &settings));
 
         self.node.serves().iter().find_map(|workload| {
             let mut options = Options {
                 workload: workload.parse().expect("a workload"),
+                node_count: 3,
                 concurrency: 6,
                 rate: 20.0,
                 time_limit: 10,
                 nemesis_interval: 3.0,
+                strict: true,
                 thorough: true,
                 seed,
-                ..challenge_options()
+                ..Options::default()
             };
             if let Some(model) = self.node.consistency_model() {
                 options.consistency_models = model.parse().expect("a model");
@@ -92,8 +91,7 @@ impl Variant {
             let (_, checked) =
                 simulate(&options, &Plan::Random, world_seed(seed), &make, false).expect("it runs");
             // Only faults excuse missing answers.
-            let is_excused =
-                |kind| is_unavailability(kind) && (may_be_absent || !faults.is_empty());
+            let is_excused = |kind| is_unavailability(kind) && !faults.is_empty();
             let kind = checked.kinds.iter().find(|kind| !is_excused(kind))?;
             Some(format!(
                 "{}, {workload}, {faults:?}, seed {seed}: {kind}",
@@ -154,6 +152,7 @@ fn inject(options: &mut Options, fault: FaultKind) {
 #[test]
 #[ignore = "slow: many seeds"]
 fn no_node_is_wrong_under_the_faults_that_it_tolerates() {
+    let times: u64 = std::env::var("QUIPU_TIMES").map_or(1, |text| text.parse().unwrap());
     let mut wrong = Vec::new();
     for variant in variants() {
         let FaultModel::AllExcept(exceptions) = &variant.model else {
@@ -166,8 +165,7 @@ fn no_node_is_wrong_under_the_faults_that_it_tolerates() {
         for alone in tolerated.chunks(1) {
             wrong.extend(variant.wrong_answer(alone, 1));
         }
-        wrong
-            .extend((0..4 * seed_factor()).find_map(|seed| variant.wrong_answer(&tolerated, seed)));
+        wrong.extend((0..4 * times).find_map(|seed| variant.wrong_answer(&tolerated, seed)));
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
 }

@@ -4,12 +4,11 @@
 //!
 //! A failure prints the seed and the command that runs it alone.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
-
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
+use quipu::build_node;
 use quipu_maelstrom::{Identity, Node, Rng, Session, Time, parse_line};
 use quipu_node::nodes::{BuiltIn, Settings};
 use serde_json::{Value as Json, json};
@@ -156,7 +155,7 @@ fn line(rng: &mut Rng, written: &[Json]) -> Vec<u8> {
 
 fn fuzz(kind: BuiltIn, seed: u64) {
     let mut rng = Rng::new(seed);
-    let make = |_: &Identity| -> Box<dyn Node> { kind.build(&Settings::default()) };
+    let make = |_: &Identity| -> Box<dyn Node> { build_node(kind, &Settings::default()) };
     let mut session = Session::new(make, seed, false);
 
     let init = json!({"src": "c0", "dest": "n1", "body": {"type": "init", "msg_id": 1, "node_id": "n1", "node_ids": NODES}});
@@ -206,11 +205,11 @@ fn any_input_yields_only_valid_messages_to_known_receivers() {
         .ok()
         .map(|seed| seed.parse().unwrap());
     for seed in chosen.map_or(0..SEEDS, |seed: u64| seed..seed + 1) {
-        for kind in BuiltIn::all() {
+        for kind in BuiltIn::ALL {
             let run = catch_unwind(AssertUnwindSafe(|| fuzz(kind, seed)));
             assert!(
                 run.is_ok(),
-                "{kind} fails with seed {seed}, as said above; replay: QUIPU_SEED={seed} cargo test -p quipu-maelstrom --test integration -- --ignored hostile"
+                "{kind} fails with seed {seed}, as said above; replay: QUIPU_SEED={seed} cargo test -p quipu --test nodes -- --ignored hostile_lines"
             );
         }
     }

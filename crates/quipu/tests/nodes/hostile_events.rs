@@ -11,6 +11,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quipu::build_node;
 use quipu_crdt::{
     BoundedCounter, Causal, Dot, DotFun, Lattice, MvRegister, NodeName, OrSet, PnCounter, ReplicaId,
 };
@@ -61,7 +62,7 @@ impl World {
         };
 
         let settings = settings(&mut rng);
-        let host = NodeHost::new(kind.build(&settings), identity, rng.fork());
+        let host = NodeHost::new(build_node(kind, &settings), identity, rng.fork());
         let mut world = Self {
             rng,
             now: Time::ZERO,
@@ -638,7 +639,7 @@ fn fuzz(kind: BuiltIn) {
         let run = catch_unwind(AssertUnwindSafe(|| World::new(kind, seed).run()));
         assert!(
             run.is_ok(),
-            "{kind} fails with seed {seed}, as said above; replay: QUIPU_SEED={seed} cargo test -p quipu-node --test integration -- --ignored hostile"
+            "{kind} fails with seed {seed}, as said above; replay: QUIPU_SEED={seed} cargo test -p quipu --test nodes -- --ignored hostile_events"
         );
     }
 }
@@ -646,7 +647,7 @@ fn fuzz(kind: BuiltIn) {
 #[test]
 #[ignore = "slow: many random cases"]
 fn nodes_survive_any_event_and_answer_each_request_once_and_in_time() {
-    for kind in BuiltIn::all() {
+    for kind in BuiltIn::ALL {
         fuzz(kind);
     }
 }
