@@ -9,7 +9,8 @@ import { openPage } from "../bindings/page.js";
 import { examplesIn, runExample } from "../examples.js";
 import { device, eventually, redis, tokenFor } from "./support.js";
 
-const [connect, parts, document, signing, logout, react, ...untested] = examplesIn("docs/library/browser.md");
+const guide = process.env.QUIPU_GUIDE ?? "docs/library/browser.md";
+const [connect, parts, document, signing, logout, react, ...untested] = examplesIn(guide);
 
 /** Turns an example into a module that exports it as a function. Later examples find its `server` as a global. */
 function asFunction(code) {

@@ -1,9 +1,10 @@
-//! Runs the examples of the manual, and those of each release since 0.1.5, against today's program.
+//! Runs the examples of today's manual and of the last release's against today's program.
 //!
-//! Each release has a directory of [scripts](script), with the examples that its manual added and the replies of its
-//! program. The scripts add the setup that the text describes, and wait for a condition where the manual sleeps.
+//! The [scripts](script) of this directory have the examples with their replies. They add the setup that the text
+//! describes, and wait for a condition where the manual sleeps.
 //!
-//! **Never edit the scripts of a released version.** A new example goes into the directory of the next release.
+//! Add a new example when the manual gets it. **An example of the last release stays unchanged until the next one,** even
+//! if the manual has dropped it.
 
 mod script;
 
@@ -27,7 +28,7 @@ fn all_procedures_of_the_manual_work() {
 
 #[test]
 #[ignore = "needs curl, nats-server, openssl, python3, redis-cli and redis-server"]
-fn the_examples_of_each_release_get_their_recorded_replies() {
+fn the_examples_of_the_last_release_get_their_recorded_replies() {
     // With `QUIPU_PROGRAM`, this variable checks a recording against the release's own program.
     let selected = std::env::var("QUIPU_EXAMPLES").unwrap_or_default();
     let mut scripts = recordings();
@@ -63,8 +64,7 @@ fn every_request_in_the_manual_is_recorded() {
     requests.retain(|request| !recorded.contains(request));
     assert!(
         requests.is_empty(),
-        "add these examples, with their replies, to a script in {RECORDINGS}/{}:\n{}",
-        env!("CARGO_PKG_VERSION"),
+        "add these examples, with their replies, to a script in {RECORDINGS}:\n{}",
         requests.join("\n")
     );
 }

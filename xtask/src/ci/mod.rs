@@ -5,7 +5,7 @@
 //! Compiling takes most of the time, so all steps that run Rust tests share `target/debug` and its dependencies.
 //! `rustc-wrapper.sh` optimizes the libraries that simulations spend their time in, and keeps their debug assertions.
 //! The steps `first-run`, `course` and `npm` have builds of their own. The
-//! programs of earlier releases are kept in `~/.cache/quipu/releases`.
+//! program of the last release is kept in `~/.cache/quipu/releases`.
 //!
 //! Cargo compiles a crate again if its features differ, and `--package` selects other features than `--workspace`. A
 //! new step should therefore select its tests with `--workspace --test NAME`.
@@ -21,7 +21,6 @@ mod macos;
 mod passed;
 mod priority;
 pub(crate) mod readme;
-mod released_examples;
 mod run;
 mod runtimes;
 pub(crate) mod rust_tests;

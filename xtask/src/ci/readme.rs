@@ -3,9 +3,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 use crate::ci::QUIPU;
 use crate::ci::rust_tests;
@@ -21,6 +21,19 @@ const PROGRAMS: [(&str, usize, &str); 4] = [
     ("docs/library/rust.md", 0, "1 milk"),
     ("docs/library/rust.md", 1, "2 tea, 5 views"),
     ("docs/library/rust.md", 2, "4 votes for tea"),
+];
+
+/// The programs of the last release's manual, which must keep working.
+const LAST_RELEASE: &str = "tests/last-release/rust.txt";
+
+/// The crates that programs may use.
+const PUBLIC_CRATES: [&str; 6] = [
+    "quipu_crdt",
+    "quipu_histories",
+    "quipu_laws",
+    "quipu_maelstrom",
+    "quipu_node",
+    "quipu_replica",
 ];
 
 /// The exit codes of the README's examples: the counter that passes, and the flaky one.
@@ -49,11 +62,22 @@ quipu-replica = { path = \"../../crates/quipu-replica\" }
 [workspace]
 ";
 
-/// Step `readme`: runs the Rust programs and the README's commands, using the output of the step `build`.
+/// A Rust program of the manual.
+struct Program {
+    page: &'static str,
+    source: String,
+    /// A text that its output must contain.
+    expected: String,
+}
+
+/// Step `readme`: runs the Rust programs of today's manual and of the last release's, and the README's commands. It
+/// uses the output of the step `build`.
 pub(crate) fn check(root: &Path) -> Result<()> {
-    let library = rust_tests::library(root, "quipu_crdt")?;
-    let replica = rust_tests::library(root, "quipu_replica")?;
-    check_programs(root, |directory| {
+    let libraries = rust_tests::libraries(root, &PUBLIC_CRATES)?;
+    let mut programs = todays_programs(root)?;
+    programs.extend(released_programs(&read(root, LAST_RELEASE)?)?);
+
+    check_programs(root, &programs, |directory| {
         let mut rustc = Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
         rustc.current_dir(directory).args([
             "--edition=2024",
@@ -62,12 +86,10 @@ pub(crate) fn check(root: &Path) -> Result<()> {
             "-o",
             "shop",
         ]);
-        rustc
-            .arg("--extern")
-            .arg(format!("quipu_crdt={}", library.display()))
-            .arg("--extern")
-            .arg(format!("quipu_replica={}", replica.display()));
-        run_quietly(rustc.arg("-L").arg(library.parent().unwrap_or(root)), &[0])?;
+        for (name, library) in PUBLIC_CRATES.iter().zip(&libraries) {
+            rustc.arg(format!("--extern={name}={}", library.display()));
+        }
+        run_quietly(rustc.arg("-L").arg(root.join("target/debug/deps")), &[0])?;
         Ok(Command::new(directory.join("shop")))
     })?;
 
@@ -76,25 +98,62 @@ pub(crate) fn check(root: &Path) -> Result<()> {
 
 /// Runs the programs in a fresh crate, as a new user would.
 pub(crate) fn check_with_cargo(root: &Path) -> Result<()> {
-    check_programs(root, |directory| {
+    check_programs(root, &todays_programs(root)?, |directory| {
         let mut run = cargo(directory);
         run.args(["run", "--quiet"]);
         Ok(run)
     })
 }
 
-/// Copies each program into a crate, and runs the command that `prepare` returns for the crate's directory.
-fn check_programs(root: &Path, prepare: impl Fn(&Path) -> Result<Command>) -> Result<()> {
+fn todays_programs(root: &Path) -> Result<Vec<Program>> {
+    let mut programs = Vec::new();
     for (page, position, expected) in PROGRAMS {
         let text = read(root, page)?;
-        let program = program_in(&text, position).with_context(|| {
+        let source = program_in(&text, position).with_context(|| {
             format!("{page} has too few programs that begin with `use quipu_crdt::`")
         })?;
+        programs.push(Program {
+            page,
+            source: source.to_owned(),
+            expected: expected.to_owned(),
+        });
+    }
+    Ok(programs)
+}
 
+/// Returns the programs in the text of [`LAST_RELEASE`], where a block with its output follows each.
+fn released_programs(text: &str) -> Result<Vec<Program>> {
+    let mut programs = Vec::new();
+    for rest in text.split("```rust\n").skip(1) {
+        let (source, rest) = rest
+            .split_once("```\n\n```text\n")
+            .with_context(|| format!("a program in {LAST_RELEASE} lacks its output"))?;
+        programs.push(Program {
+            page: LAST_RELEASE,
+            source: source.to_owned(),
+            expected: rest.split("```").next().unwrap_or_default().to_owned(),
+        });
+    }
+    ensure!(!programs.is_empty(), "{LAST_RELEASE} has no program");
+    Ok(programs)
+}
+
+/// Copies each program into a crate, and runs the command that `prepare` returns for the crate's directory.
+fn check_programs(
+    root: &Path,
+    programs: &[Program],
+    prepare: impl Fn(&Path) -> Result<Command>,
+) -> Result<()> {
+    for Program {
+        page,
+        source,
+        expected,
+    } in programs
+    {
         let directory = root.join("target/readme");
         let written = fs::create_dir_all(directory.join("src"))
             .and_then(|()| fs::write(directory.join("Cargo.toml"), MANIFEST))
-            .and_then(|()| fs::write(directory.join("src/main.rs"), program));
+            .and_then(|()| fs::write(directory.join("src/main.rs"), source));
         written.with_context(|| format!("{}", directory.display()))?;
 
         // The programs store their data in the current directory.
@@ -102,9 +161,12 @@ fn check_programs(root: &Path, prepare: impl Fn(&Path) -> Result<Command>) -> Re
         dirs::remove(&data)?;
         dirs::create(&data)?;
 
-        let printed = run_quietly(prepare(&directory)?.current_dir(data), &[0])?.printed;
+        let printed = prepare(&directory)
+            .and_then(|mut program| run_quietly(program.current_dir(data).stdin(Stdio::null()), &[0]))
+            .with_context(|| format!("a program in {page} has failed"))?
+            .printed;
         if !printed.contains(expected) {
-            bail!("{printed}the program in {page} does not print `{expected}`");
+            bail!("{printed}a program in {page} does not print `{expected}`");
         }
     }
     Ok(())
@@ -206,6 +268,15 @@ mod tests {
             Some("use quipu_crdt::Y;\nfn main() {}\n")
         );
         assert_eq!(program_in(readme, 1), None);
+    }
+
+    #[test]
+    fn a_released_program_needs_its_output() {
+        let programs = released_programs("```rust\nfn main() {}\n```\n\n```text\n5\n```\n").unwrap();
+        assert_eq!(programs[0].source, "fn main() {}\n");
+        assert_eq!(programs[0].expected, "5\n");
+        assert!(released_programs("```rust\nfn main() {}\n```\n").is_err());
+        assert!(released_programs("no program").is_err());
     }
 
     #[test]

@@ -9,7 +9,7 @@ use super::inputs::Inputs;
 use super::rust_tests::groups::{self, Group};
 use super::{
     Action, QUIPU, Step, counting, deployment, determinism, end_to_end, go_examples, macos, readme,
-    released_examples, runtimes, rust_tests, study, views,
+    runtimes, rust_tests, study, views,
 };
 use crate::command::{cargo, run};
 use crate::delegate::{check_interop, engines};
@@ -190,8 +190,9 @@ pub(super) const TEST: &[Step] = &[
         &[NODE], web::check_committed).reading(COURSE),
     step("determinism", "Run seeds twice in virtual time, and compare the files", &[], determinism::check)
         .reading(HARNESS).computing(),
-    step("readme", "Run the README's challenge, and the Rust programs of the docs", &[], readme::check)
-        .reading(HARNESS.with(&["README.md", "docs/library/rust.md", "crates/quipu-replica"])),
+    step("readme", "Run the README's challenge, and the Rust programs of today's manual and the last release's",
+        &[], readme::check)
+        .reading(HARNESS.with(&["README.md", "docs/library/rust.md", "crates/quipu-laws", "crates/quipu-replica"])),
 ];
 
 #[rustfmt::skip]
@@ -206,8 +207,6 @@ pub(super) const CHECK: &[Step] = &[
         &[GIT, NATS], previous::check_upgrades).reading(SERVER),
     step("deployment", "Follow deploy.md with the Debian package, the templates, Prometheus and a strict client",
         deployment::TOOLS, deployment::check).reading(DEPLOYMENT),
-    step("old-examples", "Run the Rust programs of each release's manual", &[], released_examples::check)
-        .reading(LIBRARY).computing(),
     step("proofs", "Check the proofs with Coq, if they differ from the latest release", &[], unreleased_proofs)
         .reading(PROOFS).computing(),
 ];

@@ -41,21 +41,21 @@ pub(crate) fn build(root: &Path) -> Result<()> {
     run(cargo_test(root).args(["--no-run", "--locked"]))
 }
 
-/// The path of a library that the step `build` has compiled.
-pub(crate) fn library(root: &Path, name: &str) -> Result<PathBuf> {
-    let is_library = |path: &PathBuf| {
-        let file = path.file_name().unwrap_or_default().to_string_lossy();
-        file.starts_with(&format!("lib{name}-"))
-            && path
-                .extension()
-                .is_some_and(|extension| extension == "rlib")
-    };
-
+/// The paths of libraries that the step `build` has compiled, in the order of their names.
+pub(crate) fn libraries(root: &Path, names: &[&str]) -> Result<Vec<PathBuf>> {
     let files = compiled_files(cargo_test(root).args(["--no-run", "--quiet"]))?;
-    files
-        .into_iter()
-        .find(is_library)
-        .with_context(|| format!("cargo has not built {name}"))
+    let find = |name: &&str| {
+        let is_library = |path: &&PathBuf| {
+            let file = path.file_name().unwrap_or_default().to_string_lossy();
+            file.starts_with(&format!("lib{name}-"))
+                && path
+                    .extension()
+                    .is_some_and(|extension| extension == "rlib")
+        };
+        let library = files.iter().find(is_library).cloned();
+        library.with_context(|| format!("cargo has not built {name}"))
+    };
+    names.iter().map(find).collect()
 }
 
 /// Runs a group's tests, except those that lack a tool or belong to another step.

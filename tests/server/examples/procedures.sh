@@ -37,6 +37,7 @@ quipu restore backups/monday --data tokyo --new-cluster
 start tokyo 7002; start paris 7001; start oslo 7003
 healthy 7001; healthy 7002; healthy 7003
 redis-cli -p 7001 GET orders      # prints 1
+quipu reclaim --server 127.0.0.1:7001
 old=$(cat secrets) new=$(openssl rand -hex 32)
 printf '%s\n' $old $new > secrets; sleep 2      # 1. accept the new secret
 printf '%s\n' $new $old > secrets; sleep 2      # 2. use it
@@ -49,3 +50,24 @@ redis-cli -p 7001 INCR likes:new | grep MISCONF
 redis-cli -p 7001 DEL likes:old       # prints 1
 redis-cli -p 7001 CONFIG SET disk-reserve auto; disk 7001 'ok|low'      # stands for a larger disk
 redis-cli -p 7001 INCR likes:new      # prints 1
+stop paris; stop tokyo; stop oslo
+nats-server --addr 127.0.0.1 --port 7004 --jetstream --store_dir nats & echo $! > nats.pid
+log=nats://127.0.0.1:7004/shop
+shard() {
+  quipu serve --site $1 --port $2 --data $1 --ranges 4 --hold $3 --shared-log $log & echo $! > $1.pid
+  until redis-cli -p $2 INFO cluster | grep -q ranges_caught_up:$3; do sleep 0.2; done
+}
+shard ann 7001 0,1,2; shard bob 7002 2,3
+redis-cli -c -p 7001 INCR bar; redis-cli -c -p 7002 INCR foo      # in the ranges 1 and 2
+redis-cli -c -p 7002 INCR a                                       # in range 3
+until redis-cli -c -p 7001 GET foo | grep -x 1; do sleep 0.2; done
+quipu backup backups/ann --data ann       # lacks the range 3
+quipu backup backups/bob --data bob       # lacks the ranges 0 and 1
+for machine in ann bob; do stop $machine; mv $machine $machine-old; done
+quipu restore backups/ann --data ann --new-cluster
+quipu restore backups/bob --data bob --new-cluster --skip-ranges 0-2
+log=nats://127.0.0.1:7004/shop-restored
+shard ann 7001 0,1,2; shard bob 7002 2,3
+redis-cli -c -p 7001 GET bar         # prints 1
+redis-cli -c -p 7002 GET foo         # prints 1
+redis-cli -c -p 7002 GET a           # prints 1

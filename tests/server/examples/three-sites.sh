@@ -10,35 +10,49 @@ quipu serve sites.conf --site oslo  --port 7003 --data ./oslo  & oslo=$!
 healthy() { for port in 7001 7002 7003; do await home_spare_voters:1 redis-cli -p $port INFO; ready $port; done; }
 healthy
 quipu members --server 127.0.0.1:7001                 # prints …tokyo…
-# The manual sends 100,000 increments to each site.
-(for port in 7001 7002 7003; do redis-benchmark -q -p $port -n 1000 incr likes:all & done
- kill -STOP $tokyo; sleep 2; kill -CONT $tokyo; wait)
-for port in 7001 7002 7003; do await 3000 redis-cli -p $port GET likes:all; done
+redis-cli -p 7002 INCR likes:42                       # prints 1
+kill -STOP $tokyo
+redis-cli -p 7001 INCR likes:42
+redis-cli -p 7003 INCR likes:42
+kill -CONT $tokyo
+await 3 redis-cli -p 7002 GET likes:42
+await 3 redis-cli -p 7003 GET likes:42
 healthy
+quipu backup backups/first --data ./oslo
+quipu restore backups/first --data ./trial --new-cluster
+quipu serve --port 7009 --data ./trial & trial=$!; ready 7009
+redis-cli -p 7009 GET likes:42                        # prints 3
+kill $trial
 
 # server/consistency.md
+quipu home --server 127.0.0.1:7001 --prefix cart:paid: --mode strong
 redis-cli -p 7001 SET cart:8 lamp                     # prints OK
 token=$(redis-cli -p 7001 QUIPU.TOKEN)
 await OK redis-cli -p 7002 QUIPU.READ-AFTER "$token" 1000
 redis-cli -p 7002 GET cart:8                          # prints lamp
-quipu home --server 127.0.0.1:7001 --for celery,sidekiq,django
-quipu home --server 127.0.0.1:7001 --prefix ids: --mode strong
 
-# server/stock.md
+# server/counting.md
 quipu home --server 127.0.0.1:7001 --prefix tickets: --mode decisions
 redis-cli -p 7001 QUIPU.STOCK ADD tickets:42 300                # prints 300
+redis-cli -p 7001 QUIPU.STOCK GIVE tickets:42 100 tokyo         # prints 200
 await 1 redis-cli -p 7002 EXISTS tickets:42
-redis-cli -p 7002 QUIPU.STOCK TAKE tickets:42 2                 # prints 298
-await '.*298' redis-cli -3 -p 7001 QUIPU.STOCK SHOW tickets:42
-redis-cli -p 7002 QUIPU.STOCK TAKE tickets:42 2 ID order:7      # prints 296
-redis-cli -p 7002 QUIPU.STOCK TAKE tickets:42 2 ID order:7      # prints 296
+redis-cli -p 7002 QUIPU.STOCK TAKE tickets:42 2 ID order:7      # prints 298
 
-# server/failover.md
+# server/procedures.md
+quipu reclaim --server 127.0.0.1:7001
+
+# server/locks.md
+printf '%s\n' MULTI 'SET lock:report me NX PX 30000' 'QUIPU.FENCE lock:report' EXEC | redis-cli -p 7001 --no-raw    # prints …1) OK 2) (integer) …
+redis-cli -p 7001 LPUSH jobs mail-7                   # prints 1
+redis-cli -p 7002 BLMOVE jobs working RIGHT LEFT 5    # prints mail-7
+redis-cli -p 7002 LREM working 1 mail-7               # prints 1
 quipu home paris --server 127.0.0.1:7002
-redis-cli -p 7002 SET lock tokyo NX PX 60000                    # prints OK
+redis-cli -p 7002 SET lock tokyo NX PX 60000          # prints OK
 kill -9 $paris; exits 137 wait $paris
 await '' redis-cli -p 7003 SET lock oslo NX PX 60000
 await tokyo redis-cli -p 7003 GET lock
 quipu serve sites.conf --site paris --port 7001 --data ./paris & paris=$!; healthy
+
+# reference/homes.md
 quipu serve --site rome --port 7004 --data ./rome --peer 127.0.0.1:7001 --witness &
 await '.*rome.*' quipu members --server 127.0.0.1:7001

@@ -1,4 +1,4 @@
-# server/http.md
+# reference/http.md
 quipu serve --http 8080 & server=$!; ready 6379
 curl -d '{"by": 5}' localhost:8080/v1/counters/likes:42                        # prints {"value":5}
 curl -X PUT localhost:8080/v1/sets/cart:ada/apple
@@ -12,13 +12,9 @@ grep likes:42 events    # prints data: {"key":"likes:42","type":"string","value"
 grep cart:ada events    # prints data: {"key":"cart:ada","type":"set","value":["apple"]}
 kill $server; wait $server; rm -r quipu-data
 
-# server/states.md
 export QUIPU_TOKEN_SECRET=$(openssl rand -hex 32)
 quipu serve --http 8080 & server=$!; ready 6379
 token=$(quipu token --user ada --read 'public:*' --write 'likes:*' --write list:ada)
 curl -X POST -H "Authorization: Bearer $token" localhost:8080/v1/counters/likes:42    # prints {"value":1}
 curl -d '{"delta": "AQQBBG1pbGs="}' "localhost:8080/v1/states/list:ada?token=$token"  # prints {"news":true,"generation":"…"}
 redis-cli QUIPU.STATE GET list:ada                                                    # prints ["milk"]
-outbox="localhost:8080/v1/sources/4f9c2b7e1d8a6c35?token=$token"
-curl -d '{"first": 1, "commands": [["INCR", "likes:7"]]}' "$outbox"   # prints {"position":1,"results":[{"result":1}]}
-curl -d '{"first": 1, "commands": [["INCR", "likes:7"]]}' "$outbox"   # prints {"position":1,"results":[{"repeated":true}]}

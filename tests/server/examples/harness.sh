@@ -1,16 +1,13 @@
 # README.md
 quipu challenge 4 --seed 7                                       # prints …final reads  n1 1290, n2 1290, n0 1290…Challenge 4 passed.…
+exits 1 quipu challenge 4 --seed 7 --node cas                    # prints …n1 read 0, but the sum should be 1…
 
-# compare/choosing.md
+# library/data-types.md
 quipu compare advise --invariant non-negative --round-trip 80 --survive-partition    # prints …scrow…
 
-# harness/built-in-nodes.md
-quipu demo
-quipu node --help                                                # prints …cas…
-exits 1 quipu explore -w txn-rw-register --node dirty-txn --consistency-models read-committed --seeds 10
-
 # harness/challenges.md
-quipu new 4 --lang rust counter
+quipu new 4 --lang python counter
+exits 1 quipu check counter
 cat > echo.py <<'END'
 import json
 import sys
@@ -30,13 +27,18 @@ quipu challenge                                                  # prints …3d�
 quipu new                                                        # prints …lost-update…
 quipu new lost-update --lang go; test -d lost-update-go
 quipu learn                                                      # prints …or-set…
+quipu learn or-set                                               # prints …tag…
 quipu learn --html site; test -s site/index.html
 quipu learn --html site --without-solutions
 
-# harness/histories.md
+# reference/harness.md
 quipu test -w txn-list-append --seed 1                           # prints …Everything looks good…
 quipu analyze store/txn-list-append/latest --consistency-models serializable
 
-# harness/nodes.md
+# harness/counters.md, with the built-in node in place of the one in Go
 exits 1 quipu explore -w g-counter --node cas --seeds 500        # prints …store/g-counter/cas-shrunk-5…
 exits 1 quipu replay store/g-counter/cas-shrunk-5 --story        # prints …seq-kv…
+
+# harness/nodes.md
+ln -s "$CHECKOUT/examples" examples
+quipu test -w g-counter --rate 10 --nemesis partition --seed 1 --virtual --bin examples/nodes/gossip_counter.py    # prints …Everything looks good…
