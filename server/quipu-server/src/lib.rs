@@ -264,11 +264,7 @@ fn run(
 
     let local_tasks = LocalSet::new();
     let _local_context = local_tasks.enter();
-    let startup = Startup {
-        port,
-        memory,
-        has_open_metrics: opened.iter().any(|opened| opened.has_open_metrics),
-    };
+    let startup = Startup { port, memory };
     let (own_sender, own_connections) = tokio::sync::mpsc::channel(1);
     let server = Rc::new(RefCell::new(Server::new(
         Global::new(config, logger),

@@ -299,7 +299,6 @@ fn a_directory_without_its_manifest_must_be_repaired() {
         startup_error(&site.dir, "--data data")
             .contains("`folder` is missing; recover it with `quipu repair")
     );
-    assert!(site.files().all(|name| name != "open-metrics"));
 
     assert!(
         quipu(&site, "repair data --to backup")

@@ -162,7 +162,9 @@ fn check_programs(
         dirs::create(&data)?;
 
         let printed = prepare(&directory)
-            .and_then(|mut program| run_quietly(program.current_dir(data).stdin(Stdio::null()), &[0]))
+            .and_then(|mut program| {
+                run_quietly(program.current_dir(data).stdin(Stdio::null()), &[0])
+            })
             .with_context(|| format!("a program in {page} has failed"))?
             .printed;
         if !printed.contains(expected) {
@@ -272,7 +274,8 @@ mod tests {
 
     #[test]
     fn a_released_program_needs_its_output() {
-        let programs = released_programs("```rust\nfn main() {}\n```\n\n```text\n5\n```\n").unwrap();
+        let programs =
+            released_programs("```rust\nfn main() {}\n```\n\n```text\n5\n```\n").unwrap();
         assert_eq!(programs[0].source, "fn main() {}\n");
         assert_eq!(programs[0].expected, "5\n");
         assert!(released_programs("```rust\nfn main() {}\n```\n").is_err());

@@ -32,8 +32,6 @@ const CHUNK: usize = 256 << 10;
 pub(crate) struct OpenedShard {
     pub(crate) range: u16,
     pub(crate) effects: NetworkEffects,
-    /// True if the client port serves Prometheus metrics to other machines.
-    pub(crate) has_open_metrics: bool,
 }
 
 /// Returns the ranges with which this process starts. 0 stands for all keys if these are not sharded.
@@ -79,7 +77,6 @@ pub(crate) fn open(
         site: name,
         previous_name,
         lock,
-        has_open_metrics,
         is_behind,
         is_restored,
         notes: recovery_notes,
@@ -134,11 +131,7 @@ pub(crate) fn open(
     site.set_time(clock::now());
     let logger = logger.of_shard(config.ranges.as_ref().map(|_| range));
     let (shard, effects) = Shard::new(range, directory, lock, site, wal, logger);
-    let opened = OpenedShard {
-        range,
-        effects,
-        has_open_metrics,
-    };
+    let opened = OpenedShard { range, effects };
     Ok((shard, opened))
 }
 

@@ -29,8 +29,7 @@ use crate::storage::ranges::SKIPPED;
 use crate::storage::recovery::{ORPHANS, WITNESS, drop_copied_orphans, lock, save_name};
 
 /// The files that a backup omits, and that a moved directory keeps.
-pub(crate) const MOVED_FILES: [&str; 4] =
-    [ORPHANS, "unreported-messages", "replicaof", "open-metrics"];
+pub(crate) const MOVED_FILES: [&str; 3] = [ORPHANS, "unreported-messages", "replicaof"];
 
 /// The arguments of a restore.
 pub struct RestoreRequest<'a> {

@@ -96,8 +96,6 @@ pub(crate) struct Startup {
     pub(crate) port: u16,
     /// The memory that was allocated before the data was read, in bytes.
     pub(crate) memory: u64,
-    /// True if the client port serves Prometheus metrics to other machines.
-    pub(crate) has_open_metrics: bool,
 }
 
 impl Server {

@@ -63,7 +63,6 @@ fn with_server(name: &str, mut config: Config, test: impl FnOnce(&mut Server)) {
     let startup = Startup {
         port: config.port,
         memory: 0,
-        has_open_metrics: false,
     };
     let deferred = std::mem::take(&mut config.more);
     let (sender, _) = tokio::sync::mpsc::channel(1);

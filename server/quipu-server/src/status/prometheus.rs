@@ -26,9 +26,9 @@ const LOCAL_ONLY: &str = "This port does not serve metrics to other machines.\n\
     Start the server with --metrics ADDRESS:PORT, and scrape that address.\n";
 
 /// Returns the HTTP response to a scraper that has connected to the port for clients. A scraper without a loopback
-/// address gets a 401, unless `has_open_metrics` is set.
+/// address gets a 401.
 pub(crate) fn response(server: &mut Server, client: &Client) -> Vec<u8> {
-    let (status, text) = if server.startup.has_open_metrics || is_local(&client.address) {
+    let (status, text) = if is_local(&client.address) {
         ("200 OK", text(server))
     } else {
         ("401 Unauthorized", LOCAL_ONLY.to_owned())

@@ -19,14 +19,6 @@ use crate::storage::loading::MeteredDirectory;
 use crate::storage::wal::FileWal;
 use crate::storage::watermark::Watermark;
 
-/// The file that marks a directory that began in format 4. A server with such a directory serves metrics to other
-/// machines on the client port, because its scrapers may depend on that.
-const OPEN_METRICS: &str = "open-metrics";
-
-/// The warning of a server that shows its metrics to other machines.
-const OPEN_METRICS_WARNING: &str = "other machines can read /metrics without a password: set --metrics ADDRESS:PORT to restrict that to \
-    a separate address";
-
 /// The file with the *orphans*: the requests that a stop could not drain.
 pub(crate) const ORPHANS: &str = "open-requests";
 
@@ -43,8 +35,6 @@ pub(crate) struct Recovered {
     pub(crate) previous_name: Option<String>,
     /// The lock that keeps other servers out of the directory.
     pub(crate) lock: File,
-    /// True if the port for clients keeps answering scrapers on other machines.
-    pub(crate) has_open_metrics: bool,
     /// True if other sites may have changes of this one that the directory lacks.
     pub(crate) is_behind: bool,
     /// True if the directory may lack changes that it once had on disk.
@@ -67,7 +57,6 @@ pub(crate) fn recover(
 ) -> Result<Recovered, StartError> {
     create_private_dir(dir).map_err(unusable(dir))?;
     let lock = lock(dir)?;
-    let has_open_metrics = has_open_metrics(dir) && config.http.metrics.is_none();
 
     let files = Directory(dir.to_path_buf());
     let (site, previous_name) = resolve_site_name(config, &files)?;
@@ -96,9 +85,6 @@ pub(crate) fn recover(
         return Err(StartError::LacksSnapshot(dir.to_path_buf()));
     }
 
-    if has_open_metrics && !config.is_local() {
-        notes.push(OPEN_METRICS_WARNING.to_owned());
-    }
     if is_torn {
         // Opening the writer truncates the torn tail, so first record that other sites may have the lost changes.
         if let Err(error) = data_dir::mark_behind(&files, true)
@@ -149,7 +135,6 @@ pub(crate) fn recover(
         site,
         previous_name,
         lock,
-        has_open_metrics,
         is_behind,
         is_restored,
         notes,
@@ -164,7 +149,7 @@ fn has_lost_manifest(directory: &Directory) -> io::Result<bool> {
 
 /// Returns the directory ids whose shares of stocks the site may use. A directory that needs a new id gets `new`.
 /// Writes the manifest first if it is missing, because an id without a manifest counts as corruption. Also writes it
-/// before the first id, because the manifest from [`save_name`] does not list the WAL.
+/// before the first id, because the manifest of a directory without an id may not list the WAL.
 fn identify(
     writer: &WalWriter<Directory>,
     snapshot: Option<u64>,
@@ -189,18 +174,6 @@ pub(crate) fn drop_copied_orphans(files: &Directory) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns true if the directory began in format 4, and records that in the file [`OPEN_METRICS`]. A directory of
-/// that format has a name, and no manifest.
-fn has_open_metrics(dir: &Path) -> bool {
-    let has = |name| dir.join(name).exists();
-    let is_format_4 = has("site") && !has("folder") && !has("identity");
-    if is_format_4 {
-        // On a full disk the marker is lost, but the site must still start and serve reads.
-        let _ = File::create(dir.join(OPEN_METRICS));
-    }
-    is_format_4 || has(OPEN_METRICS)
-}
-
 /// Returns true for an error that freeing disk space can fix.
 fn is_disk_full(error: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
@@ -221,19 +194,9 @@ pub(crate) fn lock(dir: &Path) -> Result<File, StartError> {
     Ok(lock)
 }
 
-/// Writes the site's name to its data directory. A new directory first gets an empty manifest, because a crash must not
-/// leave a name without a manifest: [`has_open_metrics`] would take that for format 4.
+/// Writes the site's name to its data directory.
 pub(crate) fn save_name(dir: &Path, name: &str) -> Result<(), StartError> {
-    let files = Directory(dir.to_path_buf());
-    let is_new = matches!(read_name(&files), Ok(None))
-        && !dir.join("identity").exists()
-        && !data_dir::has_manifest(&files).map_err(unusable(dir))?;
-    if is_new {
-        DataDirWriter::new(files.clone(), None)
-            .write_manifest(&[], 0)
-            .map_err(unusable(dir))?;
-    }
-    write_name(&files, name).map_err(unusable(&dir.join("site")))
+    write_name(&Directory(dir.to_path_buf()), name).map_err(unusable(&dir.join("site")))
 }
 
 /// Returns the site's name: the configured one, the one in the directory, or `site-` and random digits. Also returns
@@ -260,34 +223,4 @@ fn resolve_site_name(
         save_name(&directory.0, &name)?;
     }
     Ok((name, previous_name))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::fs;
-
-    use super::*;
-
-    #[test]
-    fn an_interrupted_first_start_does_not_open_the_metrics() {
-        let dir = std::env::temp_dir().join(format!("quipu-interrupted-{}", std::process::id()));
-        fs::create_dir_all(&dir).unwrap();
-        save_name(&dir, "paris").unwrap();
-        assert!(!has_open_metrics(&dir));
-        fs::remove_dir_all(&dir).unwrap();
-    }
-
-    #[test]
-    fn directories_of_format_4_are_remembered() {
-        let dir = std::env::temp_dir().join(format!("quipu-first-{}", std::process::id()));
-        fs::create_dir_all(&dir).unwrap();
-        assert!(!has_open_metrics(&dir));
-        for name in ["site", "folder"] {
-            fs::write(dir.join(name), "").unwrap();
-            assert!(has_open_metrics(&dir));
-        }
-        fs::remove_file(dir.join(OPEN_METRICS)).unwrap();
-        assert!(!has_open_metrics(&dir));
-        fs::remove_dir_all(&dir).unwrap();
-    }
 }
