@@ -21,7 +21,7 @@ use crate::collections::{Container, OVERHEAD, cache};
 use crate::number::Number;
 use crate::types::change::{known_sums, own_sums};
 use crate::types::counter::ids::IdChange;
-use crate::types::expiries::{Expiries, Expiry};
+use crate::types::expiries::{Expiries, Expiry, Since};
 use crate::types::hash::apply_to_field;
 use crate::types::{
     AnyChange, AnyPart, AnySnapshot, ApplyContext, Bits, Change, EditLog, FieldTimes, Fields, Hll,
@@ -67,7 +67,7 @@ pub(crate) struct PartsSnapshot<'a> {
     #[serde(borrow)]
     pub(crate) parts: Vec<AnySnapshot<'a>>,
     /// The start times of the expiries, if they cannot be derived from the rest.
-    pub(crate) sinces: Vec<u64>,
+    pub(crate) sinces: Vec<Since>,
     /// The values that are set aside.
     #[serde(borrow)]
     pub(crate) expired: Option<Box<(Cow<'a, Scalar>, Vec<AnySnapshot<'a>>)>>,
@@ -219,7 +219,7 @@ impl Object {
             (
                 history.id(one.dot.incarnation()),
                 one.dot.number(),
-                one.since,
+                one.since.to_bits(),
                 one.until,
             )
         };
@@ -492,7 +492,7 @@ impl Object {
             Change::Expire { expiry, .. } => {
                 let expiry = Expiry {
                     dot,
-                    since: history.time(dot),
+                    since: Since::at(history.time(dot)),
                     until: *expiry,
                 };
                 self.expiries.replace(author, expiry, &[]);
@@ -738,7 +738,7 @@ pub(super) fn stored_sinces(
     expiries: &Expiries,
     time_of: impl Fn(Dot) -> Option<u64>,
     history: &History,
-) -> Vec<u64> {
+) -> Vec<Since> {
     let is_default = |one: &Expiry| one.since == default_since(one.dot, time_of(one.dot), history);
     if expiries.iter().all(is_default) {
         Vec::new()
@@ -749,9 +749,9 @@ pub(super) fn stored_sinces(
 
 /// Returns the default start of an expiry: the time at which its change has `written` the string, or else the rounded
 /// time of that change.
-fn default_since(dot: Dot, written: Option<u64>, history: &History) -> u64 {
+fn default_since(dot: Dot, written: Option<u64>, history: &History) -> Since {
     match history.time(dot) {
-        0 => 0,
-        rounded => written.unwrap_or(rounded),
+        0 => Since::at(0),
+        rounded => Since::at(written.unwrap_or(rounded)),
     }
 }

@@ -11,7 +11,7 @@ use super::Store;
 use crate::causal::real_expiry;
 use crate::keyspace::{Content, NEVER, TimeIndex};
 use crate::mode::Mode;
-use crate::types::expiries::plain_since;
+use crate::types::expiries::Since;
 use crate::types::raft_group::ELECTED;
 
 /// Maximum number of locks that are prolonged at once. No decision runs meanwhile.
@@ -22,10 +22,10 @@ pub const SLEW_INTERVAL: u64 = 2000;
 
 impl Store {
     /// Returns the start of a new expiry, with a flag if no home may take its key for a lock.
-    pub(super) fn flag_if_plain(&self, since: u64, until: u64) -> u64 {
+    pub(super) fn flag_if_plain(&self, since: Since, until: u64) -> Since {
         let has_homes = !self.homes.all().is_empty();
         if has_homes && !self.homes.is_deciding() {
-            plain_since(since, until)
+            since.into_plain(until)
         } else {
             since
         }

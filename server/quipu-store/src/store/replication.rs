@@ -29,6 +29,7 @@ use crate::frame::{Frame, FrameError, Header, Lookahead, Parsed, header};
 use crate::keyspace::{Content, PREFETCHED, TimeIndex};
 use crate::mode::Mode;
 use crate::number::Number;
+use crate::types::expiries::Since;
 use crate::types::removed_sum::Place;
 use crate::types::{Change, EditLog, Scalar, Target};
 
@@ -678,7 +679,7 @@ impl Store {
         for (key, since, until) in passed {
             self.change(&Change::Expiry {
                 key: Bytes::new(&key),
-                since: self.flag_if_plain(since, until),
+                since: self.flag_if_plain(Since::at(since), until),
                 until,
                 keeps: Vec::new(),
             });

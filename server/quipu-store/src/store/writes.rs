@@ -18,7 +18,7 @@ use crate::database::{Databases, RESERVED};
 use crate::keyspace::{Content, NEVER, View};
 use crate::number::Number;
 use crate::protocol::Result;
-use crate::types::expiries::{NewExpiry, RANKED};
+use crate::types::expiries::{NewExpiry, Since};
 use crate::types::packed_sums::pieces;
 use crate::types::string::expiry::{expiry_dots, timing};
 use crate::types::zset::ScoreChange;
@@ -221,7 +221,7 @@ impl Store {
                     .new_expiry(self.now, passed, until, rank, kept)
             }
             None => NewExpiry {
-                since: self.now,
+                since: Since::at(self.now),
                 until: until.max(1),
                 keeps: Vec::new(),
             },
@@ -234,7 +234,7 @@ impl Store {
             until,
             keeps,
         });
-        if is_detached && since & RANKED != 0 {
+        if is_detached && since.is_ranked() {
             self.purges.record_detached(self.last_number());
         }
     }

@@ -6,7 +6,7 @@ use serde_bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::counter::ids::IdChange;
-use super::expiries::NewExpiry;
+use super::expiries::{NewExpiry, Since};
 use super::hll::HllChange;
 use super::packed_sums::PackedSums;
 use super::raft_group::RaftGroup;
@@ -112,7 +112,7 @@ pub(crate) enum Change<'a> {
     /// `since`. If that is not before `until`, this is a *mark*: the author writes to an expired key.
     Expiry {
         key: &'a Bytes,
-        since: u64,
+        since: Since,
         until: u64,
         keeps: Vec<u64>,
     },
@@ -536,7 +536,7 @@ impl Change<'_> {
 
     /// Returns the start and the end of the expiry or the mark that the change sets on a key or a field. Returns `None`
     /// for `Expire`, `UntimedExpiry` and `Retain`, and for the expiry that a `Write` implies.
-    pub(crate) const fn expiry(&self) -> Option<(u64, u64)> {
+    pub(crate) const fn expiry(&self) -> Option<(Since, u64)> {
         match self {
             Self::Expiry { since, until, .. }
             | Self::Field {

@@ -26,7 +26,7 @@
 //! - `packed_sums.rs`: the same for a large hash or sorted set, as one string of bytes.
 //! - `concurrent.rs`: the writes to a key that its removal had not seen.
 //! - `change.rs`: the changes of all types, as frames encode them.
-//! - `expiries.rs`: the expiries of a key or a field, and the rules that decide which of them take effect.
+//! - `expiries/`: the expiries of a key or a field, and the rules that decide which of them take effect.
 //! - `raft_group.rs`: the replicated state of an elected home.
 //! - `parts.rs`: the parts of a key, one for each type that sites concurrently gave it.
 //! - `scalar_map.rs`: the map from names to scalars that hashes and sorted sets share.

@@ -30,7 +30,7 @@ use crate::causal::{Dot, Incarnation};
 use crate::collections::{Block, MAX_PACKED_BYTES, Packed};
 use crate::database::namespace_of;
 use crate::types::counter::partial_sum::{PackedSum, PartialSum};
-use crate::types::expiries::{Expiry, SingleExpiry};
+use crate::types::expiries::{Expiry, Since, SingleExpiry};
 use crate::types::{Fields, Members, PlainString, SortedSet, WrittenCounter};
 use crate::varint::{self, unzigzag, write, zigzag};
 
@@ -123,7 +123,7 @@ fn write_expiry(bytes: &mut Vec<u8>, expiry: Option<&SingleExpiry>) {
 
     bytes.push(1 + u8::from(retained.is_some()));
     write_dot(bytes, expiry.dot);
-    write(bytes, expiry.since);
+    write(bytes, expiry.since.to_bits());
     write(bytes, expiry.until);
     if let Some(dot) = retained {
         write_dot(bytes, dot);
@@ -209,7 +209,7 @@ impl<'a, 'b> PackedKeyReader<'a, 'b> {
     fn expiry(&mut self) -> Option<SingleExpiry> {
         SingleExpiry::new(Expiry {
             dot: self.dot()?,
-            since: self.number()?,
+            since: Since::from_bits(self.number()?),
             until: self.number()?,
         })
     }

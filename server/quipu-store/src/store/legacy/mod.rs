@@ -20,7 +20,7 @@
 //! - `types/string/expiry/untimed.rs`: the expiries of fields in format 6.
 //! - `types/stock/`: shares without a generation, up to format 5.
 //! - `store/fences.rs`: the fencing tokens of format 5.
-//! - `types/expiries.rs`: the values and expiries of format 4, which have no times.
+//! - `types/expiries/`: the values and expiries of format 4, which have no times.
 
 pub(super) mod unlink;
 

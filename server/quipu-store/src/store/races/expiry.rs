@@ -58,7 +58,7 @@ impl LateExpiry<'_> {
         let mut marks = known
             .iter()
             .filter(|mark| mark.is_mark() && self.is_unseen(mark.dot));
-        marks.any(|mark| is_prolonged(mark.until) && mark.since < self.expiry.until)
+        marks.any(|mark| is_prolonged(mark.until) && mark.start() < self.expiry.until)
     }
 
     /// Returns true if this site has incremented a counter both before and after the expiry. Only the sum is stored, so

@@ -12,7 +12,7 @@ use super::Scalar;
 use super::value::{ScalarWrite, Value, clock};
 use crate::causal::{Dot, Incarnation, NEVER};
 use crate::collections::cache;
-use crate::types::expiries::{Expiry, SingleExpiry};
+use crate::types::expiries::{Expiry, Since, SingleExpiry};
 use crate::varint;
 
 /// The length from which a value has an allocation of its own. Converting it to a [`Scalar`] then needs no copy, and
@@ -114,7 +114,7 @@ impl PlainString {
     pub(crate) fn implied_expiry((dot, at): (Dot, u64)) -> Option<SingleExpiry> {
         SingleExpiry::new(Expiry {
             dot,
-            since: clock(at),
+            since: Since::at(clock(at)),
             until: NEVER,
         })
     }

@@ -148,7 +148,7 @@ fn store_expiries(field: &mut Scalar, expiries: &Expiries, mut before: Vec<Scala
     let is_stored =
         |dot: Dot| written.contains(&dot) || before.iter().any(|annotation| annotation.dot == dot);
     for expiry in expiries.iter().filter(|expiry| !is_stored(expiry.dot)) {
-        let times = [expiry.since, expiry.until];
+        let times = [expiry.since.to_bits(), expiry.until];
         field.insert(encode(AnnotationKind::Expiry, expiry.dot, &times));
     }
     for dot in written.iter().filter(|dot| !has_expiry(**dot)) {

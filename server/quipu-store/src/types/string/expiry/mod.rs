@@ -22,7 +22,7 @@ use super::value::{ScalarWrite, Value, ValueState};
 use super::{Scalar, Visible};
 use crate::causal::{Dot, History, Incarnation, NEVER, Sides, interval};
 use crate::types::counter::merge::Increments;
-use crate::types::expiries::{Expiries, Expiry};
+use crate::types::expiries::{Expiries, Expiry, Since};
 use crate::varint::{take, write};
 pub(crate) use change::FieldChange;
 pub(crate) use untimed::UntimedExpiry;
@@ -342,7 +342,7 @@ fn decode_expiries(field: &Scalar) -> Expiries {
         let expiry = match annotation_of(write) {
             None => implies_expiry(field, write).then_some(Expiry {
                 dot: write.dot,
-                since: write.at,
+                since: Since::from_bits(write.at),
                 until: NEVER,
             }),
             Some(AnnotationKind::Untimed) => {
@@ -374,7 +374,7 @@ fn decode_expiry(write: &ScalarWrite) -> Option<Expiry> {
     let mut bytes = write.value.bytes();
     Some(Expiry {
         dot: write.dot,
-        since: take(&mut bytes),
+        since: Since::from_bits(take(&mut bytes)),
         until: take(&mut bytes),
     })
 }

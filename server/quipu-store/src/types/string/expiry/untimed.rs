@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{AnnotationKind, annotation_of, new_annotation};
 use crate::causal::{Author, Dot, NEVER};
-use crate::types::expiries::{Expiry, RANKED};
+use crate::types::expiries::{Expiry, Since};
 use crate::types::string::value::ScalarWrite;
 use crate::types::string::{Scalar, is_seen};
 
@@ -72,7 +72,7 @@ impl UntimedExpiry {
             .filter(|at| *at < self.until);
         Expiry {
             dot,
-            since: written.map_or(0, |at| at | RANKED),
+            since: written.map_or(Since::at(0), Since::ranked),
             until: self.until,
         }
     }
