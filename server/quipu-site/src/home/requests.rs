@@ -40,11 +40,11 @@ const MAX_PREVIEWS: usize = 64 << 20;
 const RESEND_AFTER: u64 = 1000;
 
 /// Time after which the request of a blocked client is sent again, in milliseconds.
-const RESEND_BLOCKED_AFTER: u64 = 10_000;
+pub(super) const RESEND_BLOCKED_AFTER: u64 = 10_000;
 
 /// The retransmission delay grows by 1 ms for this many bytes of a request, since a large request takes long on a
 /// slow link.
-const BYTES_PER_MILLISECOND: usize = 16;
+pub(super) const BYTES_PER_MILLISECOND: usize = 16;
 
 /// Time between two scans for requests to send again, in milliseconds.
 const SCAN_INTERVAL: u64 = 250;
