@@ -197,3 +197,18 @@ impl LayoutStore {
         Ok(self.api.find_stream(stream, CANNOT_READ).await?.is_some())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::Layout;
+
+    #[test]
+    fn the_stored_document_keeps_its_form() {
+        let text = concat!(
+            r#"{"count":4,"machines":[{"site":"ann","address":"host:1","start":1,"hold":[[0,1],4],"#,
+            r#""processes":[{"wanted":[0],"held":[0,1]}]}],"split":{"from":4,"to":8,"retired":{"0":7}}}"#
+        );
+        let layout: Layout = serde_json::from_str(text).unwrap();
+        assert_eq!(serde_json::to_string(&layout).unwrap(), text);
+    }
+}

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::layout::endpoint;
-use super::{Layout, LayoutError, LayoutFailure, RangeSet};
+use super::{Layout, LayoutError, LayoutFailure, RangeData, RangeSet};
 use crate::protocol::MonotonicTime;
 use crate::site::Site;
 
@@ -77,7 +77,12 @@ impl ProcessView {
     /// [`LayoutError`] if it does not fit the layout.
     pub fn check(&self, layout: &Layout, count: u16) -> Result<(), LayoutError> {
         let has_data = self.shards.values().any(|shard| shard.cluster != 0);
-        layout.check(count, &self.open(), has_data)
+        let data = if has_data {
+            RangeData::Present
+        } else {
+            RangeData::Absent
+        };
+        layout.check(count, &self.open(), data)
     }
 
     pub(super) fn open(&self) -> RangeSet {

@@ -36,7 +36,7 @@ pub use event::{
     LayoutRead, OwnershipEffect, OwnershipEvent, ProcessView, RangeAnnouncement, ShardView,
 };
 use layout::RangeShare;
-pub use layout::{Layout, MachineStart, RangeSet, children, format_ranges};
+pub use layout::{Layout, MachineStart, RangeData, RangeSet, children, format_ranges};
 use moves::MoveStage;
 use record::LayoutRecord;
 pub use start::{InitialRanges, admits, check_can_found};

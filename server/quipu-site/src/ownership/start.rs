@@ -5,7 +5,7 @@
 //! count.
 
 use super::layout::distribute;
-use super::{Layout, LayoutError, LayoutFailure, LayoutRead, MachineStart, RangeSet};
+use super::{Layout, LayoutError, LayoutFailure, LayoutRead, MachineStart, RangeData, RangeSet};
 
 /// The ranges that a machine opens at its start: all that the layout or its data directory has.
 #[derive(Debug)]
@@ -33,19 +33,27 @@ impl InitialRanges {
             .filter(|layout| layout.count == count)
             .unwrap_or(&empty);
 
-        let mut held = match &start.hold {
+        let mut held = match &start.hold_flag {
             _ if !is_witness => layout.resolve(start).held,
-            Some(hold) => hold | &start.found,
+            Some(hold) => hold | &start.on_disk,
             None => (0..count).collect(),
         };
         held.retain(|range| *range < count);
         debug_assert!(
-            start.found.range(..count).all(|range| held.contains(range)),
+            start
+                .on_disk
+                .range(..count)
+                .all(|range| held.contains(range)),
             "a start abandons no directory"
         );
 
         if let Some(stored) = stored {
-            stored.check(count, &held, !start.found.is_empty())?;
+            let data = if start.on_disk.is_empty() {
+                RangeData::Absent
+            } else {
+                RangeData::Present
+            };
+            stored.check(count, &held, data)?;
         }
         Ok(Self {
             held,
@@ -69,7 +77,7 @@ pub fn admits(read: LayoutRead, range: u16, count: u16) -> Result<bool, LayoutEr
     let Some(layout) = unless_denied(read)? else {
         return Ok(false);
     };
-    layout.check(count, &[range].into(), false)?;
+    layout.check(count, &[range].into(), RangeData::Absent)?;
     Ok(layout.count == count)
 }
 

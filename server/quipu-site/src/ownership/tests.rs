@@ -28,7 +28,7 @@ impl Holders {
             let start = MachineStart {
                 id,
                 address: announcement(id).address,
-                hold: Some([0, 1].into()),
+                hold_flag: Some([0, 1].into()),
                 ..MachineStart::default()
             };
             let settings = OwnershipSettings {

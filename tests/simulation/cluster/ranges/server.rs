@@ -81,9 +81,9 @@ impl Ranges<'_> {
             id,
             site: Some(format!("s{at}")),
             address: address(at),
-            found: self.directories(at),
-            fallback: hold.is_none().then(|| self.directories(at)),
-            hold,
+            on_disk: self.directories(at),
+            wanted_before: hold.is_none().then(|| self.directories(at)),
+            hold_flag: hold,
         };
         let initial = InitialRanges::choose(&start, self.fetch_layout(at).as_ref(), count, false)
             .expect("there was no split");

@@ -4,7 +4,9 @@
 
 use std::time::Duration;
 
-use quipu_site::ownership::{InitialRanges, Layout, LayoutError, MachineStart, RangeSet};
+use quipu_site::ownership::{
+    InitialRanges, Layout, LayoutError, MachineStart, RangeData, RangeSet,
+};
 use tokio::time::timeout;
 
 use crate::config::Config;
@@ -49,7 +51,7 @@ pub fn plan_ranges(
     let legacy_plan = root
         .legacy_plan(&given)
         .map_err(|error| StartError::Data(config.data.clone(), error))?;
-    let fallback = if root.has(ASSIGNED) {
+    let wanted_before = if root.has(ASSIGNED) {
         Some(root.ranges())
     } else {
         legacy_plan.iter().cloned().reduce(|all, more| &all | &more)
@@ -64,9 +66,9 @@ pub fn plan_ranges(
                 .filter(|_| config.has_only_tls())
                 .unwrap_or(config.port),
         ),
-        hold: flag,
-        found: root.ranges(),
-        fallback,
+        hold_flag: flag,
+        on_disk: root.ranges(),
+        wanted_before,
     };
 
     let stored = fetch(config)?;
@@ -80,7 +82,7 @@ pub fn plan_ranges(
         return Err(StartError::Setting("shared-log".to_owned(), reason));
     }
 
-    if start.hold.is_some() && *held != given {
+    if start.hold_flag.is_some() && *held != given {
         let held = format_ranges(held);
         notes.push(format!(
             "this machine has the ranges {held}: the layout and its data take precedence over --hold"
@@ -110,7 +112,7 @@ pub fn check_layout(config: &Config) -> Result<(), StartError> {
     if !root.counts().is_empty()
         && let Some(layout) = fetch(config)?
     {
-        layout.check(config.range_count(), &root.ranges(), true)?;
+        layout.check(config.range_count(), &root.ranges(), RangeData::Present)?;
     }
     Ok(())
 }

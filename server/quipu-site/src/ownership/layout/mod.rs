@@ -1,16 +1,32 @@
 //! The *layout* of a sharded cluster: its number of ranges, the ranges that are assigned to each machine, and the state
 //! of its latest split. NATS stores it as one JSON document.
 //!
+//! The layout has an entry for each machine, and in it a [share](RangeShare) for each process: the ranges that it
+//! *wants*, and those that it *holds*. To move a range, the new process begins to want it and the old one stops, but
+//! holds it until the new one has the data. A running machine finds its entry by the id of its start, and each process
+//! writes its own share. Flags and directories count only at a start, which has a new id and must find the entry
+//! without it.
+//!
 //! The layout says who should hold a range. Clients are routed by announcements, which say who serves it now.
+//!
+//! - `machine.rs`: the entry of a machine. `registration.rs`: the entry and the ranges of a start.
+//! - `split.rs`: the change of the number of ranges.
 
+mod machine;
+mod registration;
+mod split;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::LayoutError;
+use machine::MachineEntry;
+pub use registration::MachineStart;
+pub(super) use registration::distribute;
+use split::SplitRecord;
+pub use split::{RangeData, children};
 
 /// The numbers of some ranges.
 pub type RangeSet = BTreeSet<u16>;
@@ -24,18 +40,6 @@ pub struct Layout {
     split: Option<SplitRecord>,
 }
 
-/// The assignment of one `quipu serve`, with all its processes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct MachineEntry {
-    site: Option<String>,
-    address: String,
-    /// The [id](MachineStart::id) of its latest start.
-    start: u64,
-    /// Its `--hold`, and the number of ranges when that flag was first seen.
-    hold: Option<(RangeSet, u16)>,
-    processes: Vec<RangeShare>,
-}
-
 /// The ranges of a process or a machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RangeShare {
@@ -45,33 +49,6 @@ pub(super) struct RangeShare {
     pub(super) held: RangeSet,
 }
 
-/// The latest split.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct SplitRecord {
-    from: u16,
-    to: u16,
-    /// The ranges that must never run again, each with a digest of its final version.
-    retired: BTreeMap<u16, u64>,
-}
-
-/// The settings and the data directory of a machine at its start.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct MachineStart {
-    /// A random number, which the processes of the machine share.
-    pub id: u64,
-    /// Its `--site`.
-    pub site: Option<String>,
-    /// The address of its first process.
-    pub address: String,
-    /// Its `--hold`.
-    pub hold: Option<RangeSet>,
-    /// The ranges that have a directory.
-    pub found: RangeSet,
-    /// The assignment according to the data directory. It applies if the layout is unavailable, or lacks the machine.
-    pub fallback: Option<RangeSet>,
-}
-
-/// The assignment.
 impl Layout {
     /// Creates a layout without machines.
     pub fn new(count: u16) -> Self {
@@ -79,40 +56,6 @@ impl Layout {
             count,
             ..Self::default()
         }
-    }
-
-    /// Enters a machine whose processes have opened the ranges in `plan`, unless one of them has done so. Returns the
-    /// ranges that the process `index` should hold.
-    pub(super) fn register(
-        &mut self,
-        start: &MachineStart,
-        plan: &[Vec<u16>],
-        index: usize,
-    ) -> RangeSet {
-        if self.position_of(start.id).is_none() {
-            let share = self.resolve(start);
-            let mut entry = MachineEntry::new(start, self.count);
-            for ranges in plan {
-                let held: RangeSet = ranges.iter().copied().collect();
-                entry.processes.push(RangeShare {
-                    wanted: &held & &share.wanted,
-                    held,
-                });
-            }
-
-            // The plan lacks ranges if NATS was unreachable at the start.
-            let missing = &share.held - &entry.share().held;
-            entry.process_mut(index).wanted.extend(missing);
-
-            if let Some(at) = self.recognize(start) {
-                let previous = self.machines.remove(at);
-                if previous.changed_hold(start).is_none() {
-                    entry.hold = previous.hold;
-                }
-            }
-            self.machines.push(entry);
-        }
-        self.entry_mut(start).process_mut(index).wanted.clone()
     }
 
     /// Sets the ranges of a process. A machine without any leaves the layout.
@@ -136,36 +79,6 @@ impl Layout {
             share.held.remove(&range);
         }
         self.remove_empty();
-    }
-
-    /// Returns the ranges of a starting machine. It keeps every range that it had, at least until another server has
-    /// taken it.
-    pub(super) fn resolve(&self, start: &MachineStart) -> RangeShare {
-        let mut share = RangeShare::default();
-        if let Some(at) = self.recognize(start) {
-            let machine = &self.machines[at];
-            share = machine.share();
-            if let Some(hold) = machine.changed_hold(start) {
-                share.wanted = match machine.scaled_hold(self.count) {
-                    Some(before) => apply_change(&share.wanted, &before, hold),
-                    None => hold.clone(),
-                };
-            }
-        } else {
-            share.wanted = start
-                .fallback
-                .clone()
-                .unwrap_or_else(|| self.first_assignment(start));
-        }
-
-        share.held.extend(share.wanted.iter().chain(&start.found));
-        share
-    }
-
-    /// Returns the ranges that each process of a starting machine has held before.
-    pub(super) fn previous_plan(&self, start: &MachineStart) -> Option<Vec<RangeSet>> {
-        let processes = &self.machines[self.recognize(start)?].processes;
-        Some(processes.iter().map(|share| share.held.clone()).collect())
     }
 
     /// Returns the ranges of all processes of a running machine.
@@ -230,45 +143,6 @@ impl Layout {
             .filter(move |machine| machine.start != start)
     }
 
-    /// Returns the ranges of an unknown machine. An empty one may replace a machine with the same `--hold`, so it also
-    /// gets the ranges that were moved there.
-    fn first_assignment(&self, start: &MachineStart) -> RangeSet {
-        let Some(hold) = &start.hold else {
-            return (0..self.count).collect();
-        };
-
-        let mut ranges = hold.clone();
-        for machine in &self.machines {
-            if start.found.is_empty() && machine.scaled_hold(self.count).as_ref() == Some(hold) {
-                ranges.extend(machine.share().wanted);
-            }
-        }
-        ranges
-    }
-
-    /// Returns the position of a starting machine's entry. Machines with different ranges can share a site's name, and
-    /// a machine without `--site` is known by its address.
-    fn recognize(&self, start: &MachineStart) -> Option<usize> {
-        let is_related = |machine: &MachineEntry| {
-            let held = machine.share().held;
-            if start.found.is_empty() {
-                machine
-                    .changed_hold(start)
-                    .is_none_or(|hold| !hold.is_disjoint(&held))
-            } else {
-                !start.found.is_disjoint(&held)
-            }
-        };
-        let find = |test: &dyn Fn(&MachineEntry) -> bool| {
-            self.machines
-                .iter()
-                .rposition(|machine| machine.site == start.site && test(machine))
-        };
-
-        find(&|machine| machine.address == start.address)
-            .or_else(|| find(&|machine| machine.site.is_some() && is_related(machine)))
-    }
-
     fn position_of(&self, start: u64) -> Option<usize> {
         self.machines
             .iter()
@@ -290,183 +164,9 @@ impl Layout {
     }
 }
 
-/// Splits.
-impl Layout {
-    /// Records that some of `from` ranges end at the versions with these digests. With the last range, the cluster has
-    /// `to` ranges, and each machine is assigned the children of its ranges.
-    ///
-    /// # Errors
-    /// [`LayoutError`] if the cluster cannot make that split, or a range has ended at another version.
-    pub fn retire(
-        &mut self,
-        from: u16,
-        to: u16,
-        digests: &BTreeMap<u16, u64>,
-    ) -> Result<(), LayoutError> {
-        let mut retired = self.retired(from, to)?;
-        for (range, digest) in digests {
-            if retired.entry(*range).or_insert(*digest) != digest {
-                return Err(LayoutError::OtherVersion(*range));
-            }
-        }
-
-        if self.count == from && (0..from.max(1)).all(|range| retired.contains_key(&range)) {
-            self.count = to;
-            for share in self
-                .machines
-                .iter_mut()
-                .flat_map(|machine| &mut machine.processes)
-            {
-                share.wanted = scale(&share.wanted, from, to);
-                share.held = scale(&share.held, from, to);
-            }
-        }
-        self.split = Some(SplitRecord { from, to, retired });
-        Ok(())
-    }
-
-    /// Returns the ranges that a split has [retired](Self::retire) so far.
-    ///
-    /// # Errors
-    /// [`LayoutError`] if the cluster cannot make that split.
-    pub fn retired(&self, from: u16, to: u16) -> Result<BTreeMap<u16, u64>, LayoutError> {
-        match &self.split {
-            Some(split) if (split.from, split.to) == (from, to) => Ok(split.retired.clone()),
-            Some(split) if split.from == self.count => Err(split.unfinished()),
-            _ if self.count == from => Ok(BTreeMap::new()),
-            _ => Err(LayoutError::OtherCount(self.count)),
-        }
-    }
-
-    /// Returns true if the ranges come from a split. None of them may then begin empty.
-    pub(super) const fn was_split(&self) -> bool {
-        self.split.is_some()
-    }
-
-    /// Checks that a server with `count` ranges may run the ranges `held`. One without data may wait for a log that
-    /// fits, unless the cluster was split.
-    ///
-    /// # Errors
-    /// [`LayoutError`] if it must not.
-    pub fn check(&self, count: u16, held: &RangeSet, has_data: bool) -> Result<(), LayoutError> {
-        match &self.split {
-            Some(split) if split.from == count && (count != self.count || split.has_any(held)) => {
-                Err(LayoutError::WasSplit(split.to))
-            }
-            _ if count == self.count => Ok(()),
-            Some(split) if split.from == self.count => Err(split.unfinished()),
-            None if !has_data => Ok(()),
-            _ => Err(LayoutError::OtherCount(self.count)),
-        }
-    }
-}
-
-impl MachineEntry {
-    fn new(start: &MachineStart, count: u16) -> Self {
-        Self {
-            site: start.site.clone(),
-            address: start.address.clone(),
-            start: start.id,
-            hold: start.hold.clone().map(|hold| (hold, count)),
-            processes: Vec::new(),
-        }
-    }
-
-    fn process_mut(&mut self, index: usize) -> &mut RangeShare {
-        let length = self.processes.len().max(index + 1);
-        self.processes.resize_with(length, RangeShare::default);
-        &mut self.processes[index]
-    }
-
-    /// Returns the ranges of all processes.
-    fn share(&self) -> RangeShare {
-        let mut all = RangeShare::default();
-        for share in &self.processes {
-            all.wanted.extend(&share.wanted);
-            all.held.extend(&share.held);
-        }
-        all
-    }
-
-    /// Returns the `--hold` of a start, unless it has none or the same as before.
-    fn changed_hold<'a>(&self, start: &'a MachineStart) -> Option<&'a RangeSet> {
-        let before = self.hold.as_ref().map(|(hold, _)| hold);
-        start.hold.as_ref().filter(|hold| before != Some(*hold))
-    }
-
-    /// Returns the ranges, out of `count`, that have the slots of its `--hold`.
-    fn scaled_hold(&self, count: u16) -> Option<RangeSet> {
-        self.hold
-            .as_ref()
-            .map(|(hold, then)| scale(hold, *then, count))
-    }
-}
-
-impl SplitRecord {
-    fn has_any(&self, ranges: &RangeSet) -> bool {
-        ranges.iter().any(|range| self.retired.contains_key(range))
-    }
-
-    fn unfinished(&self) -> LayoutError {
-        let remaining: RangeSet = (0..self.from)
-            .filter(|range| !self.retired.contains_key(range))
-            .collect();
-        LayoutError::Unfinished {
-            to: self.to,
-            remaining: format_ranges(&remaining),
-        }
-    }
-}
-
-/// Returns the ranges, out of `to`, into which one out of `from` is split.
-pub fn children(range: u16, from: u16, to: u16) -> std::ops::Range<u16> {
-    let factor = to / from.max(1);
-    let first = range.saturating_mul(factor);
-    first..first.saturating_add(factor)
-}
-
-fn scale(ranges: &RangeSet, from: u16, to: u16) -> RangeSet {
-    ranges
-        .iter()
-        .flat_map(|range| children(*range, from, to))
-        .collect()
-}
-
 /// Returns `ranges` with the additions and removals that lead from `before` to `after`.
 pub(super) fn apply_change(ranges: &RangeSet, before: &RangeSet, after: &RangeSet) -> RangeSet {
     &(ranges | &(after - before)) - &(before - after)
-}
-
-/// Divides a machine's ranges among its processes: as in the `previous` plan if that still fits, or else evenly.
-///
-/// A process cannot run without a range. If there are too few, the others borrow the next ones out of `count`.
-pub(super) fn distribute(
-    held: &RangeSet,
-    previous: &[RangeSet],
-    cores: usize,
-    count: u16,
-) -> Vec<Vec<u16>> {
-    let mut before: Vec<u16> = previous.iter().flatten().copied().collect();
-    before.sort_unstable();
-    if previous.len() == cores && before.iter().eq(held) && !previous.iter().any(RangeSet::is_empty)
-    {
-        return previous
-            .iter()
-            .map(|ranges| ranges.iter().copied().collect())
-            .collect();
-    }
-
-    let mut ranges: Vec<u16> = held.iter().copied().collect();
-    let last = held.last().copied().unwrap_or(0);
-    let others = (last..count)
-        .chain(0..last)
-        .filter(|range| !held.contains(range));
-    ranges.extend(others.take(cores.saturating_sub(held.len())));
-
-    let first_of = |process: usize| process * ranges.len() / cores;
-    (0..cores)
-        .map(|process| ranges[first_of(process)..first_of(process + 1)].to_vec())
-        .collect()
 }
 
 /// Formats range numbers as the comma-separated list that `--hold` takes.

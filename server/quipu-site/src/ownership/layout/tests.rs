@@ -1,4 +1,5 @@
 use super::*;
+use crate::ownership::LayoutError;
 
 fn set(text: &str) -> RangeSet {
     let span = |part: &str| {
@@ -21,7 +22,7 @@ fn start(id: u64, site: &str, hold: &str) -> MachineStart {
         id,
         site: Some(site.to_owned()),
         address: format!("host:{id}"),
-        hold: Some(set(hold)).filter(|hold| !hold.is_empty()),
+        hold_flag: Some(set(hold)).filter(|hold| !hold.is_empty()),
         ..MachineStart::default()
     }
 }
@@ -116,11 +117,11 @@ fn the_new_layout_begins_when_all_ranges_are_retired() {
     let mut layout = after_move();
     layout.retire(4, 8, &[(0, 7)].into()).unwrap();
     assert_eq!(
-        layout.check(4, &set("0"), true),
+        layout.check(4, &set("0"), RangeData::Present),
         Err(LayoutError::WasSplit(8))
     );
-    assert_eq!(layout.check(4, &set("1-3"), true), Ok(()));
-    assert!(layout.check(8, &set("0"), false).is_err());
+    assert_eq!(layout.check(4, &set("1-3"), RangeData::Present), Ok(()));
+    assert!(layout.check(8, &set("0"), RangeData::Absent).is_err());
     assert!(layout.retired(4, 16).is_err());
     assert_eq!(
         layout.retire(4, 8, &[(0, 6)].into()),
@@ -132,8 +133,8 @@ fn the_new_layout_begins_when_all_ranges_are_retired() {
             .retire(4, 8, &[(1, 7), (2, 7), (3, 7)].into())
             .unwrap();
     }
-    assert_eq!(layout.check(8, &set("0"), true), Ok(()));
-    assert!(layout.check(4, &set(""), false).is_err());
+    assert_eq!(layout.check(8, &set("0"), RangeData::Present), Ok(()));
+    assert!(layout.check(4, &set(""), RangeData::Absent).is_err());
     for hold in ["", "2-3", "4-7"] {
         assert_eq!(layout.resolve(&start(3, "bob", hold)), share("2-7", "2-7"));
     }
@@ -151,4 +152,23 @@ fn each_process_gets_a_range() {
         [vec![1], vec![2, 3]]
     );
     assert_eq!(distribute(&set("3"), &[], 2, 4), [[3], [0]]);
+}
+
+#[test]
+fn an_address_counts_more_than_shared_ranges() {
+    let mut layout = Layout::new(4);
+    layout.set_share(&start(1, "ann", ""), 0, share("0", "0"));
+    layout.set_share(&start(2, "ann", ""), 0, share("1-2", "1-2"));
+
+    let elsewhere = MachineStart {
+        on_disk: set("1"),
+        ..start(3, "ann", "")
+    };
+    assert_eq!(layout.resolve(&elsewhere), share("1-2", "1-2"));
+
+    let at_first_address = MachineStart {
+        address: "host:1".to_owned(),
+        ..elsewhere
+    };
+    assert_eq!(layout.resolve(&at_first_address), share("0", "0-1"));
 }
