@@ -3,6 +3,9 @@
 //! A cluster drops requests without notice while it elects a leader. A request is *overdue* if a later echo has come
 //! back, and its own reply has not. It is then sent again, and the first reply counts. A slow connection delays the
 //! echo too, and so causes no repetition. Every write has a condition, which lets only one copy take effect.
+//!
+//! [`JetStream::exchange`] sends all copies. A later copy of a write conflicts with an earlier one that was stored, so
+//! [`JetStream::store`] reads the subject's last message to tell its own write from another's.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,19 +13,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_nats::header::{NATS_EXPECTED_LAST_SUBJECT_SEQUENCE, NATS_ROLLUP};
-use async_nats::jetstream::stream::RawMessage;
 use async_nats::jetstream::{Context, ContextBuilder, ErrorCode, message};
 use async_nats::{Client, HeaderMap, PublishError, Request, RequestErrorKind, Subject};
 use axum::body::Bytes;
-use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use serde::Deserialize;
+use futures_util::{StreamExt, TryStreamExt};
 use serde_json::Value;
 use tokio::time::sleep;
 
 use super::connection::{NatsConnection, TIMEOUT};
 use super::engine::parse_address;
 use super::error::{FailureKind, NatsError, failed};
+use super::reply::{ApiReply, FoundMessage, StoredAt, StreamProgress};
 use super::request::ApiRequest;
 use super::risks::Risk;
 use super::signer::{Signer, signature};
@@ -70,6 +72,25 @@ pub(super) enum WriteOutcome {
     Conflict(u64),
     /// The stream, the account or the server has reached a limit.
     Full,
+}
+
+/// A request or a write, as it is sent.
+struct RawRequest<'a> {
+    subject: &'a str,
+    headers: Option<HeaderMap>,
+    payload: Bytes,
+    recipient: Recipient,
+    /// The beginning of an error's text.
+    what: &'static str,
+}
+
+/// The service or the stream that listens to the subject of a request.
+#[derive(Clone, Copy)]
+enum Recipient {
+    /// It should listen already.
+    Exists,
+    /// It is a stream that may not listen yet: NATS already lists a stream while another process is creating it.
+    MayBeNew,
 }
 
 /// The JetStream API on one connection. In its methods, `what` begins the text of an error.
@@ -192,7 +213,7 @@ impl JetStream {
         what: &'static str,
     ) -> Result<Value, NatsError> {
         let reply = self.request(request, what).await?;
-        check(reply, what, &self.subject(request))
+        reply.into_body(what, &self.subject(request))
     }
 
     /// Returns the settings and the state of a stream, or `None` if it does not exist.
@@ -204,10 +225,10 @@ impl JetStream {
         let reply = self
             .request(ApiRequest::StreamInfo { stream }, what)
             .await?;
-        if error_code(&reply) == Some(ErrorCode::STREAM_NOT_FOUND) {
+        if reply.error_code() == Some(ErrorCode::STREAM_NOT_FOUND) {
             return Ok(None);
         }
-        check(reply, what, stream).map(Some)
+        reply.into_body(what, stream).map(Some)
     }
 
     /// Returns the last message of a subject.
@@ -226,12 +247,16 @@ impl JetStream {
     pub(super) async fn probe(&self, subject: &str, what: &'static str) -> Result<u64, NatsError> {
         let mut headers = HeaderMap::new();
         headers.insert(NATS_EXPECTED_LAST_SUBJECT_SEQUENCE, i64::MAX.to_string());
-        let reply = Box::pin(self.write(subject, &headers, &Bytes::new(), true, what)).await?;
+        let request = RawRequest {
+            headers: Some(headers),
+            recipient: Recipient::MayBeNew,
+            ..RawRequest::new(subject, Bytes::new(), what)
+        };
 
-        let text = description(&reply);
-        text.strip_prefix("wrong last sequence: ")
-            .and_then(|sequence| sequence.parse().ok())
-            .ok_or_else(|| NatsError::new(format!("{what}: {text} ({subject})")))
+        let reply = Box::pin(self.exchange(&request)).await?;
+        reply
+            .conflicting_sequence()
+            .ok_or_else(|| NatsError::new(format!("{what}: {} ({subject})", reply.description())))
     }
 
     /// Returns the first message after a sequence number whose subject matches a filter.
@@ -262,60 +287,32 @@ impl JetStream {
             headers.insert(NATS_ROLLUP, "sub");
         }
 
-        let may_be_new = write.after == 0;
+        let request = RawRequest {
+            headers: Some(headers),
+            recipient: match write.after {
+                0 => Recipient::MayBeNew,
+                _ => Recipient::Exists,
+            },
+            ..RawRequest::new(write.subject, write.payload.clone(), what)
+        };
+
         for _ in 0..MAX_LOOKUPS {
-            let reply = self
-                .write(write.subject, &headers, &write.payload, may_be_new, what)
-                .await?;
+            let reply = self.exchange(&request).await?;
             self.traffic.record_confirmed(write.payload.len());
-            if is_full(&reply) {
-                return Ok(WriteOutcome::Full);
-            }
-            if !description(&reply).starts_with("wrong last sequence") {
-                let reply = check(reply, what, write.subject)
-                    .map_err(|error| error.with_kind(FailureKind::Refused))?;
-                return u64::deserialize(&reply["seq"])
-                    .map(WriteOutcome::Stored)
-                    .map_err(failed(what));
+            if !reply.is_conflict() {
+                return WriteOutcome::of_reply(reply, &request);
             }
 
-            // An earlier copy may be stored, or may still be on its way through the cluster.
             let last = self.last_message(write.stream, write.subject, what).await?;
-            match last {
-                Some(last) if last.sequence > write.after && last.payload == write.payload => {
-                    return Ok(WriteOutcome::Stored(last.sequence));
-                }
-                Some(last) if last.sequence > write.after => {
-                    return Ok(WriteOutcome::Conflict(last.sequence));
-                }
-                None if write.after > 0 => return Ok(WriteOutcome::Conflict(0)),
-                _ => sleep(RETRY_DELAY).await,
+            match WriteOutcome::of_conflict(write, last) {
+                Some(outcome) => return Ok(outcome),
+                None => sleep(RETRY_DELAY).await,
             }
         }
         Err(
             NatsError::new(format!("{what}: NATS lacks the previous message"))
                 .with_kind(FailureKind::Transient),
         )
-    }
-
-    /// Sends a message to a stream, and returns the reply. If the stream may be new, waits until it listens: NATS
-    /// already lists a stream while another process is creating it.
-    async fn write(
-        &self,
-        subject: &str,
-        headers: &HeaderMap,
-        payload: &Bytes,
-        may_be_new: bool,
-        what: &'static str,
-    ) -> Result<Value, NatsError> {
-        let mut waits = if may_be_new { MAX_WAITS_FOR_STREAM } else { 0 };
-        loop {
-            match self.exchange(subject, Some(headers), payload, what).await {
-                Err(error) if error.kind == FailureKind::NoResponders && waits > 0 => waits -= 1,
-                result => return result,
-            }
-            sleep(RETRY_DELAY).await;
-        }
     }
 
     /// Completes when a reply that is expected within `delay` is overdue. Fails if the connection is silent.
@@ -344,11 +341,14 @@ impl JetStream {
         }
 
         // NATS rejects a request without a body before it opens the stream. A missing permission shows all the same.
-        self.exchange(&self.subject(request), None, &Bytes::new(), what)
+        let subject = self.subject(request);
+        self.exchange(&RawRequest::new(&subject, Bytes::new(), what))
             .await?;
 
-        match self.call(ApiRequest::StreamInfo { stream }, what).await {
-            Ok(info) if info["state"]["last_seq"] == 0 => return Ok(true),
+        let describe = ApiRequest::StreamInfo { stream };
+        let reply = self.request(describe, what).await;
+        match reply.and_then(|reply| reply.into_body(what, &self.subject(describe))) {
+            Ok(StreamProgress { state }) if state.last_seq == 0 => return Ok(true),
             Ok(_) => {}
             // The user may be allowed to read messages all the same.
             Err(error) if error.kind == FailureKind::Denied => {}
@@ -369,12 +369,11 @@ impl JetStream {
         }
 
         let reply = self.request(request, what).await?;
-        if error_code(&reply) == Some(ErrorCode::NO_MESSAGE_FOUND) {
+        if reply.error_code() == Some(ErrorCode::NO_MESSAGE_FOUND) {
             return Ok(None);
         }
 
-        let raw = RawMessage::deserialize(&check(reply, what, stream)?["message"])
-            .map_err(failed(what))?;
+        let FoundMessage { message: raw } = reply.into_body(what, stream)?;
         let (sequence, subject) = (raw.sequence, raw.subject.as_str().into());
         // No member sends malformed headers, so such a message counts as empty.
         let message = message::StreamMessage::try_from(raw).ok();
@@ -391,137 +390,136 @@ impl JetStream {
         &self,
         request: ApiRequest<'_>,
         what: &'static str,
-    ) -> Result<Value, NatsError> {
-        let (subject, payload) = (self.subject(request), request.payload());
-        Box::pin(self.exchange(&subject, None, &payload, what)).await
+    ) -> Result<ApiReply, NatsError> {
+        let subject = self.subject(request);
+        Box::pin(self.exchange(&RawRequest::new(&subject, request.payload(), what))).await
     }
 
-    /// Sends a request until a leader replies. The reply can be an error.
-    async fn exchange(
-        &self,
-        subject: &str,
-        headers: Option<&HeaderMap>,
-        payload: &Bytes,
-        what: &'static str,
-    ) -> Result<Value, NatsError> {
-        let attempt = || async move {
-            let mut request = Request::new().payload(payload.clone()).timeout(None);
-            request.headers = headers.cloned();
-            let reply = self.client().send_request(subject.to_owned(), request);
-            match self.connection.unless_denied(subject, reply).await? {
-                Ok(reply) => serde_json::from_slice(&reply.payload).map_err(failed(what)),
-                // Only the leader of a stream listens to its subjects.
+    /// Sends copies of a request until a leader replies. The reply can be an error.
+    async fn exchange(&self, request: &RawRequest<'_>) -> Result<ApiReply, NatsError> {
+        let mut copies = FuturesUnordered::new();
+        let (mut overdue, mut waits) = (0, 0);
+
+        while overdue < MAX_ATTEMPTS {
+            copies.push(self.send_copy(request));
+            match self.first_reply(&mut copies, request).await {
+                Ok(Some(reply)) => return Ok(reply),
+                Ok(None) => overdue += 1,
                 Err(error)
-                    if error.kind() == RequestErrorKind::NoResponders
-                        && self.is_replicated.get() =>
+                    if error.kind == FailureKind::NoResponders
+                        && waits < request.recipient.max_waits() =>
                 {
-                    Ok(Value::Null)
+                    copies.clear();
+                    (overdue, waits) = (0, waits + 1);
+                    sleep(RETRY_DELAY).await;
                 }
-                Err(error) => {
-                    let kind = match error.kind() {
-                        RequestErrorKind::NoResponders => FailureKind::NoResponders,
-                        _ => FailureKind::Other,
-                    };
-                    let text = format!("{} ({subject})", failed(what)(error));
-                    Err(NatsError::new(text).with_kind(kind))
-                }
+                Err(error) => return Err(error),
             }
-        };
-        if !self.is_clustered && !self.is_replicated.get() {
-            return self.traffic.wait(attempt()).await;
         }
 
-        // The nodes get a second for each megabyte that they copy.
-        let delay = Duration::from_micros(payload.len() as u64);
-        let mut attempts = FuturesUnordered::new();
-        for _ in 0..MAX_ATTEMPTS {
-            attempts.push(attempt());
-            let mut replies = attempts
-                .by_ref()
-                .filter(|reply| std::future::ready(!reply.as_ref().is_ok_and(lacks_leader)));
-            tokio::select! {
-                biased;
-                Some(reply) = replies.next() => return reply,
-                result = self.overdue(delay) => result?,
-            }
-        }
+        let RawRequest { what, subject, .. } = request;
         Err(NatsError::new(format!(
             "{what}: the NATS cluster has no leader for {subject}; most of its nodes must be running, and have \
              free storage"
         )))
     }
-}
 
-/// Converts an error in the reply about a subject or a stream.
-pub(super) fn check(reply: Value, what: &str, about: &str) -> Result<Value, NatsError> {
-    if reply["error"].is_null() {
-        return Ok(reply);
-    }
-    let kind = match error_code(&reply) {
-        Some(ErrorCode::STREAM_NOT_FOUND) => FailureKind::NoStream,
-        _ => FailureKind::Other,
-    };
-    Err(NatsError::new(format!("{what}: {} ({about})", description(&reply))).with_kind(kind))
-}
+    /// Returns the first reply of a leader to one of the copies of a request, or `None` once they are overdue. A single
+    /// server has no elections, so any reply counts there, and none is overdue.
+    async fn first_reply(
+        &self,
+        copies: &mut FuturesUnordered<impl Future<Output = Result<ApiReply, NatsError>>>,
+        request: &RawRequest<'_>,
+    ) -> Result<Option<ApiReply>, NatsError> {
+        if !self.is_clustered && !self.is_replicated.get() {
+            return self.traffic.wait(copies.try_next()).await;
+        }
 
-pub(super) fn error_code(reply: &Value) -> Option<ErrorCode> {
-    ErrorCode::deserialize(reply.get("error")?.get("err_code")?).ok()
-}
-
-pub(super) fn description(reply: &Value) -> &str {
-    reply["error"]["description"].as_str().unwrap_or_default()
-}
-
-/// Returns true for the replies during an election. Followers then describe their streams, which may be outdated.
-fn lacks_leader(reply: &Value) -> bool {
-    let is_of_follower =
-        reply["config"]["num_replicas"].as_u64() > Some(1) && reply["cluster"]["leader"].is_null();
-    reply.is_null()
-        || is_of_follower
-        || description(reply).starts_with("raft:")
-        || matches!(
-            error_code(reply),
-            Some(ErrorCode::CLUSTER_NOT_AVAILABLE | ErrorCode::CLUSTER_NOT_LEADER)
-        )
-}
-
-fn is_full(reply: &Value) -> bool {
-    match error_code(reply) {
-        Some(ErrorCode::STREAM_STORE_FAILED) => description(reply).starts_with("maximum"),
-        Some(ErrorCode::ACCOUNT_RESOURCES_EXCEEDED | ErrorCode::INSUFFICIENT_RESOURCES) => true,
-        _ => false,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn elections_and_limits_are_told_from_other_errors() {
-        for (code, text, expected) in [
-            (
-                10008,
-                "JetStream system temporarily unavailable",
-                (true, false),
-            ),
-            (0, "raft: not leader", (true, false)),
-            (10077, "maximum bytes exceeded", (false, true)),
-            (10002, "resource limits exceeded for account", (false, true)),
-            (10077, "input/output error", (false, false)),
-        ] {
-            let reply = json!({ "error": { "err_code": code, "description": text } });
-            assert_eq!((lacks_leader(&reply), is_full(&reply)), expected, "{text}");
+        let mut replies = copies.filter(|result| {
+            let is_election = match result {
+                Ok(reply) => reply.lacks_leader(),
+                // Only the leader of a replicated stream listens to its subjects.
+                Err(error) => error.kind == FailureKind::NoResponders && self.is_replicated.get(),
+            };
+            std::future::ready(!is_election)
+        });
+        // The nodes get a second for each megabyte that they copy.
+        let delay = Duration::from_micros(request.payload.len() as u64);
+        tokio::select! {
+            biased;
+            Some(reply) = replies.next() => reply.map(Some),
+            result = self.overdue(delay) => result.map(|()| None),
         }
     }
 
-    #[test]
-    fn only_the_leader_describes_a_replicated_stream() {
-        let mut info = json!({ "config": { "num_replicas": 3 }, "cluster": {} });
-        assert!(lacks_leader(&info));
-        info["cluster"]["leader"] = "one".into();
-        assert!(!lacks_leader(&info));
+    /// Sends a request once, and waits for its reply without a time limit.
+    async fn send_copy(&self, request: &RawRequest<'_>) -> Result<ApiReply, NatsError> {
+        let RawRequest { subject, what, .. } = *request;
+        let mut copy = Request::new()
+            .payload(request.payload.clone())
+            .timeout(None);
+        copy.headers.clone_from(&request.headers);
+
+        let reply = self.client().send_request(subject.to_owned(), copy);
+        match self.connection.unless_denied(subject, reply).await? {
+            Ok(reply) => ApiReply::parse(&reply.payload).map_err(failed(what)),
+            Err(error) => {
+                let kind = match error.kind() {
+                    RequestErrorKind::NoResponders => FailureKind::NoResponders,
+                    _ => FailureKind::Other,
+                };
+                let text = format!("{} ({subject})", failed(what)(error));
+                Err(NatsError::new(text).with_kind(kind))
+            }
+        }
+    }
+}
+
+impl WriteOutcome {
+    /// Converts a reply that is no conflict.
+    fn of_reply(reply: ApiReply, request: &RawRequest<'_>) -> Result<Self, NatsError> {
+        let RawRequest { subject, what, .. } = *request;
+        if reply.is_full() {
+            return Ok(Self::Full);
+        }
+        reply
+            .check(what, subject)
+            .map_err(|error| error.with_kind(FailureKind::Refused))?;
+        let StoredAt { sequence } = reply.into_body(what, subject)?;
+        Ok(Self::Stored(sequence))
+    }
+
+    /// Explains a conflict by the subject's `last` message, which may be an earlier copy of the write. Returns `None`
+    /// if the conflicting message is still on its way through the cluster.
+    fn of_conflict(write: &ConditionalWrite<'_>, last: Option<StreamMessage>) -> Option<Self> {
+        match last {
+            None => (write.after > 0).then_some(Self::Conflict(0)),
+            Some(last) if last.sequence <= write.after => None,
+            Some(last) if last.payload == write.payload => Some(Self::Stored(last.sequence)),
+            Some(last) => Some(Self::Conflict(last.sequence)),
+        }
+    }
+}
+
+impl<'a> RawRequest<'a> {
+    /// Creates a request without headers, whose recipient exists.
+    const fn new(subject: &'a str, payload: Bytes, what: &'static str) -> Self {
+        Self {
+            subject,
+            headers: None,
+            payload,
+            recipient: Recipient::Exists,
+            what,
+        }
+    }
+}
+
+impl Recipient {
+    /// Returns the number of times that a request is repeated while nobody listens to its subject.
+    const fn max_waits(self) -> usize {
+        match self {
+            Self::Exists => 0,
+            Self::MayBeNew => MAX_WAITS_FOR_STREAM,
+        }
     }
 }

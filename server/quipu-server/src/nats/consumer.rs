@@ -10,9 +10,10 @@ use async_nats::jetstream::{self, Context, ErrorCode};
 use async_nats::{Message, PublishError, StatusCode, Subscriber};
 use futures_util::{FutureExt, StreamExt};
 use serde::Deserialize;
+use serde_json::Value;
 use tokio::time::sleep;
 
-use super::api::{JetStream, StreamMessage, check, error_code};
+use super::api::{JetStream, StreamMessage};
 use super::error::{FailureKind, NatsError, failed};
 use super::request::ApiRequest;
 use super::risks::Risk;
@@ -76,13 +77,13 @@ impl Consumer {
             filter: &filter,
             after: position,
         };
-        let info = loop {
+        let info: Value = loop {
             let reply = api.request(request, CANNOT_READ).await?;
             // The consumer of a killed process counts until it expires.
-            let is_at_limit = error_code(&reply) == Some(ErrorCode::MAXIMUM_CONSUMERS_LIMIT);
+            let is_at_limit = reply.error_code() == Some(ErrorCode::MAXIMUM_CONSUMERS_LIMIT);
             api.set_warning(Risk::Consumers, is_at_limit.then(|| NO_CONSUMER.to_owned()));
             if !is_at_limit {
-                break check(reply, CANNOT_READ, &api.subject(request))?;
+                break reply.into_body(CANNOT_READ, &api.subject(request))?;
             }
             sleep(RETRY_INTERVAL).await;
         };

@@ -15,9 +15,10 @@
 use async_nats::jetstream::ErrorCode;
 use serde_json::Value;
 
-use super::api::{JetStream, description, error_code};
+use super::api::JetStream;
 use super::error::{FailureKind, NatsError};
 use super::provision::share_of_account;
+use super::reply::ApiReply;
 use super::request::ApiRequest;
 use crate::slots::Range;
 
@@ -190,13 +191,14 @@ pub(super) async fn apply_default(
 /// faults, so a bisection with faulty streams finds it, and reserves nothing.
 async fn measure(api: &JetStream, subject: &str) -> Result<(u64, bool), NatsError> {
     let reply = probe(api, MIN_STORAGE, None).await?;
-    let is_clustered = error_code(&reply) != Some(ErrorCode::STREAM_REPLICAS_NOT_SUPPORTED);
+    let is_clustered = reply.error_code() != Some(ErrorCode::STREAM_REPLICAS_NOT_SUPPORTED);
 
     let taken = (!is_clustered).then_some(subject);
     let (mut fits, mut exceeds) = (MIN_STORAGE, MAX_STORAGE);
     for _ in 0..PROBES {
         let size = fits.isqrt() * exceeds.isqrt();
-        if description(&probe(api, size, taken).await?).contains("insufficient storage") {
+        let reply = probe(api, size, taken).await?;
+        if reply.description().contains("insufficient storage") {
             exceeds = size;
         } else {
             fits = size;
@@ -206,7 +208,7 @@ async fn measure(api: &JetStream, subject: &str) -> Result<(u64, bool), NatsErro
 }
 
 /// Requests a stream with a subject that is `taken`, or else with too many replicas. A cluster checks subjects first.
-async fn probe(api: &JetStream, size: u64, taken: Option<&str>) -> Result<Value, NatsError> {
+async fn probe(api: &JetStream, size: u64, taken: Option<&str>) -> Result<ApiReply, NatsError> {
     let stream = &format!("{}-probe", api.name);
     let request = ApiRequest::ProbeStorage {
         stream,
@@ -216,7 +218,7 @@ async fn probe(api: &JetStream, size: u64, taken: Option<&str>) -> Result<Value,
     let reply = api.request(request, CANNOT_MEASURE).await?;
 
     // A cluster of five nodes does create the stream.
-    let code = error_code(&reply);
+    let code = reply.error_code();
     if matches!(code, None | Some(ErrorCode::STREAM_NAME_EXIST)) {
         api.request(ApiRequest::DeleteStream { stream }, CANNOT_MEASURE)
             .await?;

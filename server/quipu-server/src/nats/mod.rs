@@ -1,7 +1,8 @@
 //! NATS JetStream as the engine of the shared log.
 //!
 //! - `engine.rs` executes the site's requests. `bucket.rs` holds the snapshot, and `object.rs` reads its parts.
-//! - `request/` builds the requests to JetStream, and `api.rs` repeats them during elections.
+//! - `request/` builds the requests to JetStream, `api.rs` repeats them during elections, and `reply.rs` reads the
+//!   replies.
 //! - `reader.rs` reads a stream, usually through `consumer.rs`.
 //! - `connection.rs` moves between the nodes of a cluster, and `login.rs` authenticates.
 //! - `provision.rs` creates the stream, `limits.rs` limits its size, and `risks.rs` checks its settings.
@@ -25,6 +26,7 @@ mod login;
 mod object;
 mod provision;
 mod reader;
+mod reply;
 mod request;
 mod risks;
 pub(crate) mod signer;

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 
 use super::ApiRequest;
 use crate::config::network::SharedLog;
-use crate::nats::api::error_code;
 use crate::nats::engine::new_stream;
+use crate::nats::reply::ApiReply;
 
 const STREAM: &str = "shop-0";
 const PARIS: &str = "shop.0.paris";
@@ -144,8 +144,13 @@ async fn check_probes(nats: &mut Recorder) {
             max_bytes,
             taken,
         };
-        let reply = serde_json::from_slice(&nats.send(request).await).unwrap();
-        assert_eq!(error_code(&reply), Some(expected), "{reply}");
+        let reply = ApiReply::parse(&nats.send(request).await).unwrap();
+        assert_eq!(
+            reply.error_code(),
+            Some(expected),
+            "{}",
+            reply.description()
+        );
     }
 }
 
