@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 pub use quipu_server::offline::{
-    CopyStep, Repaired, RestorePlan, RestoreRequest, Restored, RestoredSite, backup, repair,
-    restore, verify,
+    CopyStep, Repaired, RestorePlan, RestoreRequest, RestoreSource, Restored, RestoredCluster,
+    RestoredSite, backup, repair, restore, verify,
 };
 
 /// Returns the default data directory: `$QUIPU_DEFAULT_DATA`, which a container image sets, or `quipu-data`.

@@ -5,7 +5,8 @@ use std::process::ExitCode;
 
 use clap::{ArgGroup, Args};
 use quipu_admin::data_dir::{
-    RestorePlan, RestoreRequest, Restored, RestoredSite, default_data, restore,
+    RestorePlan, RestoreRequest, RestoreSource, Restored, RestoredCluster, RestoredSite,
+    default_data, restore,
 };
 use quipu_admin::format_size;
 use quipu_server::{numbers, settings, shell_quote, size};
@@ -80,8 +81,16 @@ impl RestoreCommand {
                 (_, Some(name)) => RestoredSite::Renamed(name.clone()),
                 _ => RestoredSite::Same,
             },
-            is_new_cluster: self.new_cluster,
-            has_moved: self.moved,
+            cluster: if self.new_cluster {
+                RestoredCluster::New
+            } else {
+                RestoredCluster::Same
+            },
+            source: if self.moved {
+                RestoreSource::Moved
+            } else {
+                RestoreSource::Backup
+            },
         };
         let request = RestoreRequest {
             backup: self.backup.as_deref(),

@@ -20,7 +20,9 @@ mod target;
 pub use backup::{Backup, backup, verify};
 pub use coverage::RangeCoverage;
 pub use error::OfflineError;
-pub use quipu_site::data_dir::{CopyStep, Lost, Repaired, RestorePlan, RestoredSite};
+pub use quipu_site::data_dir::{
+    CopyStep, Lost, Repaired, RestorePlan, RestoreSource, RestoredCluster, RestoredSite,
+};
 pub use repair::repair;
 pub(crate) use restore::MOVED_FILES;
 pub use restore::{RestoreRequest, Restored, partial_restore_warning, restore};

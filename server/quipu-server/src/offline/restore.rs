@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 
 use quipu_crdt::NodeName;
 use quipu_site::data_dir::{
-    CopyStep, Restore, RestorePlan, RestoredSite, is_behind, is_original, snapshot_size,
+    CopyStep, Restore, RestorePlan, RestoreSource, RestoredCluster, RestoredSite, is_behind,
+    is_original, snapshot_size,
 };
 
 use super::backup::verify_locked;
@@ -87,7 +88,7 @@ pub fn restore(
     check_disk(&target.path, source.size()?, "a copy of the backup")?;
     source.copy_to(&target.path, progress)?;
 
-    if request.plan.has_moved {
+    if request.plan.source == RestoreSource::Moved {
         for (from, to) in source.shards().iter().zip(&source.shards_in(&target.path)) {
             for name in MOVED_FILES {
                 copy_if_present(from, to, name)?;
@@ -247,12 +248,10 @@ impl PendingRestore {
         for LoadedShard { restore, .. } in &self.shards {
             let size = snapshot_size(restore.store());
             snapshots += size;
-            changes += SHARD_OVERHEAD
-                + if restore.plan().is_new_cluster {
-                    size
-                } else {
-                    0
-                };
+            changes += SHARD_OVERHEAD;
+            if restore.plan().cluster == RestoredCluster::New {
+                changes += size;
+            }
         }
 
         check_disk(&self.root, changes, "the restore")?;
@@ -310,8 +309,8 @@ impl LoadedShard {
         let Self {
             origin, restore, ..
         } = self;
-        let changes_members =
-            restore.plan().is_new_cluster || restore.plan().site != RestoredSite::Same;
+        let changes_members = restore.plan().cluster == RestoredCluster::New
+            || restore.plan().site != RestoredSite::Same;
         if changes_members && restore.store().reserved_field(WITNESS).is_some() {
             Err(OfflineError::Witness(origin.clone()))
         } else if changes_members && !restore.has_cluster() {
@@ -329,7 +328,7 @@ impl LoadedShard {
             files,
             restore,
         } = self;
-        if !restore.plan().has_moved {
+        if restore.plan().source == RestoreSource::Backup {
             drop_copied_orphans(&files).map_err(unusable(&files.0))?;
         }
 

@@ -5,11 +5,6 @@
 //! knows every earlier decrement, and no other site has the same id. The file that holds the id therefore also
 //! records its own [mark](File::mark), such as its inode number. In a copied directory the mark no longer matches,
 //! and a backup has no mark.
-//!
-//! The marker file `behind` means that other sites may have changes of this site that the directory lacks. It is
-//! empty, so it can be created on a full disk. It stays until the site has caught up, also across starts.
-//!
-//! The marker file `restored` stays as long. It means that the directory may lack changes that it once had on disk.
 
 use std::io;
 
@@ -17,8 +12,43 @@ use super::{File, Files, has_manifest, read_all, replace_with};
 use crate::site::Opened;
 
 pub(super) const NAME: &str = "identity";
-const BEHIND: &str = "behind";
-const RESTORED: &str = "restored";
+
+/// A file that stays until the site has caught up, also across starts. It is empty, so it can be created on a full disk.
+#[derive(Clone, Copy)]
+pub(super) enum Marker {
+    /// Other sites may have changes of this site that the directory lacks.
+    Behind,
+    /// The directory may lack changes that it once had on disk.
+    Restored,
+}
+
+impl Marker {
+    /// Creates the file durably.
+    pub(super) fn set(self, files: &impl Files) -> io::Result<()> {
+        if !self.is_set(files)? {
+            files.create(self.name())?;
+        }
+        files.sync()
+    }
+
+    pub(super) fn remove(self, files: &impl Files) -> io::Result<()> {
+        if self.is_set(files)? {
+            files.remove(self.name())?;
+        }
+        Ok(())
+    }
+
+    fn is_set(self, files: &impl Files) -> io::Result<bool> {
+        Ok(files.list()?.iter().any(|file| file == self.name()))
+    }
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Behind => "behind",
+            Self::Restored => "restored",
+        }
+    }
+}
 
 /// The ids of a directory.
 #[derive(Default)]
@@ -49,7 +79,7 @@ pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec
     }
     let has_id = !identity.own.is_empty();
     if !has_id {
-        mark_behind(files, true)?;
+        Marker::Behind.set(files)?;
         identity.own.push(new);
     }
 
@@ -76,8 +106,8 @@ pub(super) fn forget_original(files: &impl Files) -> io::Result<()> {
 /// directory as behind. A voter is identified by its first id, and this site may have forgotten votes and entries.
 pub fn renumber(files: &impl Files, new: u64) -> io::Result<Vec<u64>> {
     let (mut identity, _) = read(&files.open(NAME)?)?;
-    mark_behind(files, true)?;
-    mark_restored(files, true)?;
+    Marker::Behind.set(files)?;
+    Marker::Restored.set(files)?;
     if !identity.own.contains(&new) {
         identity.own.insert(0, new);
     }
@@ -105,7 +135,11 @@ pub fn is_original(files: &impl Files) -> io::Result<bool> {
 /// copy too.
 pub(super) fn inherit<F: Files>(from: &F, to: &F) -> io::Result<()> {
     mark_behind(to, is_behind(from)?)?;
-    mark_restored(to, is_restored(from)?)?;
+    if is_restored(from)? {
+        Marker::Restored.set(to)?;
+    } else {
+        Marker::Restored.remove(to)?;
+    }
     let file = match from.open(NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         file => file?,
@@ -124,20 +158,21 @@ pub(super) fn discard(files: &impl Files) -> io::Result<()> {
 
 /// Returns true if the directory is marked as behind.
 pub fn is_behind(files: &impl Files) -> io::Result<bool> {
-    has_marker(files, BEHIND)
+    Marker::Behind.is_set(files)
 }
 
 /// Creates the marker file `behind` durably. If `behind` is false, it removes both marker files.
 pub fn mark_behind(files: &impl Files, behind: bool) -> io::Result<()> {
-    if !behind {
-        mark_restored(files, false)?;
+    if behind {
+        return Marker::Behind.set(files);
     }
-    set_marker(files, BEHIND, behind)
+    Marker::Restored.remove(files)?;
+    Marker::Behind.remove(files)
 }
 
 /// Returns true if the directory is marked as restored.
 pub fn is_restored(files: &impl Files) -> io::Result<bool> {
-    has_marker(files, RESTORED)
+    Marker::Restored.is_set(files)
 }
 
 /// Marks a directory as restored if it has data, but no id of its own. Call it before [`identify`].
@@ -145,27 +180,9 @@ pub fn is_restored(files: &impl Files) -> io::Result<bool> {
 /// A directory of format 4 has neither an id nor a manifest, and counts as the original.
 pub fn mark_if_copied(files: &impl Files, content: &Opened) -> io::Result<()> {
     if content.has_cluster() && has_manifest(files)? && !is_original(files)? {
-        mark_restored(files, true)?;
+        Marker::Restored.set(files)?;
     }
     Ok(())
-}
-
-pub(super) fn mark_restored(files: &impl Files, restored: bool) -> io::Result<()> {
-    set_marker(files, RESTORED, restored)
-}
-
-fn has_marker(files: &impl Files, name: &str) -> io::Result<bool> {
-    Ok(files.list()?.iter().any(|file| file == name))
-}
-
-/// Creates a marker file durably, or removes it.
-fn set_marker(files: &impl Files, name: &str, is_set: bool) -> io::Result<()> {
-    match (has_marker(files, name)?, is_set) {
-        (true, false) => files.remove(name),
-        (false, false) => Ok(()),
-        (true, true) => files.sync(),
-        (false, true) => files.create(name).and_then(|_| files.sync()),
-    }
 }
 
 /// Reads the ids. Also returns true if the file is the original, and not a copy.

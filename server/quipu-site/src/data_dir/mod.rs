@@ -53,7 +53,9 @@ pub use open::{
 };
 pub use record::{HEAD, Rest, append_record, record, records, rest};
 pub use repair::{Lost, Repaired, repair};
-pub use restore::{Restore, RestorePlan, RestoredSite, restore_time};
+pub use restore::{
+    Restore, RestorePlan, RestoreSource, RestoredCluster, RestoredSite, restore_time,
+};
 pub use split::{SplitChild, SplitParent};
 pub use verify::{Verified, verify};
 pub use writer::{PendingSync, Synced, Tail, WalWriter};

@@ -1,10 +1,19 @@
 //! Prepares a directory for its next start while no site runs: its id, its site's name and its cluster.
+//!
+//! A copy of a directory may lack what the original has promised since, so it must not take that one's place unnoticed.
+//! A restore writes four things, in an order that lets it be repeated after a crash:
+//!
+//! 1. The [markers](Marker), which keep the site from deciding with old data.
+//! 2. The changes of the members, in the WAL.
+//! 3. The directory id. From here on the directory no longer looks like a copy, so the steps for a copy come before.
+//! 4. The site's name. The old one must have left the cluster before it is overwritten.
 
 use std::io;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{AwaitedElection, ELECTED, Rope, Store};
 
+use super::identity::Marker;
 use super::verify::site_name;
 use super::{
     CopyError, DataDirWriter, Files, Found, OpenError, Tail, WalWriter, append_record, identity,
@@ -38,10 +47,41 @@ pub enum RestoredSite {
 pub struct RestorePlan {
     /// The site that will use the directory.
     pub site: RestoredSite,
-    /// True if the site becomes the only member of a new cluster.
-    pub is_new_cluster: bool,
-    /// True if the source is complete and never runs again, so the site keeps its vote and its shares of stocks.
-    pub has_moved: bool,
+    /// The cluster of that site.
+    pub cluster: RestoredCluster,
+    /// The directory from which the data comes.
+    pub source: RestoreSource,
+}
+
+/// The cluster to which a restored directory belongs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RestoredCluster {
+    /// The cluster that wrote the directory.
+    #[default]
+    Same,
+    /// A new cluster, whose only member is the site.
+    New,
+}
+
+/// The operator's statement about the directory from which the data comes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RestoreSource {
+    /// Its site may have run since, or may still run.
+    #[default]
+    Backup,
+    /// It is complete and never runs again.
+    Moved,
+}
+
+/// The relation of a directory to the one in which its site last ran.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Provenance {
+    /// It is that directory.
+    Original,
+    /// It replaces that directory and has all its changes, so the site keeps its vote and its shares of stocks.
+    Moved,
+    /// It may lack votes and sales of that directory, so it gets neither its vote nor its shares.
+    Copy,
 }
 
 /// A directory that is loaded for a restore, and not changed yet.
@@ -117,10 +157,10 @@ impl<F: Files> Restore<F> {
     /// Returns the other voters if the plan takes the site's vote. They must then elect a leader without it.
     pub fn remaining_voters(&self) -> io::Result<Option<Vec<NodeName>>> {
         let loses_vote = match self.plan.site {
-            _ if self.plan.is_new_cluster => false,
+            _ if self.plan.cluster == RestoredCluster::New => false,
             RestoredSite::New(_) => false,
             _ if self.changes_name() => true,
-            _ => !self.plan.has_moved && !identity::is_original(&self.files)?,
+            _ => self.provenance()? == Provenance::Copy,
         };
 
         let group = self.store().homes.raft_group();
@@ -140,13 +180,13 @@ impl<F: Files> Restore<F> {
         }
 
         let sites = [members::names(store), members::witnesses(store)].concat();
-        !self.plan.is_new_cluster && sites.contains(&name)
+        self.plan.cluster == RestoredCluster::Same && sites.contains(&name)
     }
 
     /// Returns a site that stays in the cluster, and would generate the same stream IDs as the site's new name.
     pub fn colliding_site(&self) -> Option<NodeName> {
         let name = self.store().id().node;
-        if name == self.previous_name || self.plan.is_new_cluster {
+        if name == self.previous_name || self.plan.cluster == RestoredCluster::New {
             return None;
         }
 
@@ -164,48 +204,70 @@ impl<F: Files> Restore<F> {
             !self.is_name_taken() && self.colliding_site().is_none(),
             "the new name was not checked"
         );
-        let files = &self.files.clone();
-        let plan = self.plan.clone();
-        let was_copy = !identity::is_original(files)?;
-        let previous_cluster = members::cluster(self.store());
+        let provenance = self.provenance()?;
 
-        // The mark also tells the next start that fencing tokens may have been issued which the directory lacks.
-        if self.found.is_torn || plan.is_new_cluster {
-            identity::mark_behind(files, true)?;
-        }
-
-        let is_copy = was_copy && !plan.has_moved || matches!(plan.site, RestoredSite::New(_));
-        if is_copy || plan.is_new_cluster {
-            identity::mark_restored(files, !plan.is_new_cluster)?;
-        }
-
-        self.found.content.store.set_time(now);
-        self.change_members(now);
-        if was_copy && !plan.has_moved {
-            members::record_replacement(&mut self.found.content.store);
-        }
-        self.assert_members(previous_cluster);
+        self.set_markers(provenance)?;
+        self.change_members(provenance, now);
         self.save()?;
-
-        if matches!(plan.site, RestoredSite::New(_)) {
-            // The directory may be a clone of a whole disk, which looks like the original.
-            identity::discard(files)?;
-        }
-        let new_id = self.found.content.directory_number();
-        let ids = identity::identify(files, new_id, plan.has_moved)?;
-        debug_assert!(
-            !was_copy || plan.has_moved || ids == [new_id],
-            "a copy must not get the vote or the units of its original"
-        );
-        identity::forget_original(files)?;
-
-        // The old name must have left the cluster before it is overwritten.
-        Ok(write_name(files, &self.name)?)
+        self.assign_ids(provenance)?;
+        Ok(write_name(&self.files, &self.name)?)
     }
 
-    fn change_members(&mut self, now: u64) {
+    fn provenance(&self) -> io::Result<Provenance> {
+        let is_original = identity::is_original(&self.files)?;
+        Ok(match self.plan.source {
+            RestoreSource::Moved => Provenance::Moved,
+            RestoreSource::Backup if is_original => Provenance::Original,
+            RestoreSource::Backup => Provenance::Copy,
+        })
+    }
+
+    /// Tells the next start what the directory may lack.
+    fn set_markers(&self, provenance: Provenance) -> io::Result<()> {
+        let files = &self.files;
+        match self.plan.cluster {
+            RestoredCluster::Same => {
+                if self.found.is_torn {
+                    Marker::Behind.set(files)?;
+                }
+                if provenance == Provenance::Copy || matches!(self.plan.site, RestoredSite::New(_))
+                {
+                    Marker::Restored.set(files)?;
+                }
+                Ok(())
+            }
+            RestoredCluster::New => {
+                // The old cluster may have issued fencing tokens that the directory lacks.
+                Marker::Behind.set(files)?;
+                // No other site is left that could supply the missing changes.
+                Marker::Restored.remove(files)
+            }
+        }
+    }
+
+    /// Gives a copy or an additional site a new directory id, and a moved directory the ids of its source.
+    fn assign_ids(&self, provenance: Provenance) -> io::Result<()> {
+        if matches!(self.plan.site, RestoredSite::New(_)) {
+            // The directory may be a clone of a whole disk, which looks like the original.
+            identity::discard(&self.files)?;
+        }
+
+        let new_id = self.found.content.directory_number();
+        let has_moved = provenance == Provenance::Moved;
+        let ids = identity::identify(&self.files, new_id, has_moved)?;
+        debug_assert!(
+            provenance != Provenance::Copy || ids == [new_id],
+            "a copy must not get the vote or the units of its original"
+        );
+        identity::forget_original(&self.files)
+    }
+
+    /// Records the new name, the new cluster and the replacement of the original in the store.
+    fn change_members(&mut self, provenance: Provenance, now: u64) {
         let store = &mut self.found.content.store;
         let me = store.id();
+        let previous_cluster = members::cluster(store);
+        store.set_time(now);
 
         if me.node != self.previous_name {
             let previous_name = self.previous_name.as_str();
@@ -215,13 +277,18 @@ impl<F: Files> Restore<F> {
             }
         }
 
-        if self.plan.is_new_cluster {
+        if self.plan.cluster == RestoredCluster::New {
             for prefix in members::prefixes_of(store, ELECTED) {
                 store.set_awaited_election(&prefix, Some(AwaitedElection::First));
             }
             members::leave(store, me.incarnation);
             store.write_reserved(RESTORED_AT, &now.to_be_bytes());
         }
+
+        if provenance == Provenance::Copy {
+            members::record_replacement(store);
+        }
+        self.assert_members(previous_cluster);
     }
 
     /// Checks that the members and the homes are as the plan says.
@@ -230,11 +297,11 @@ impl<F: Files> Restore<F> {
         let is_home = |site| !members::prefixes_of(store, site).is_empty();
         debug_assert_eq!(
             members::cluster(store) != previous_cluster,
-            self.plan.is_new_cluster,
+            self.plan.cluster == RestoredCluster::New,
             "only a new cluster gets a new number"
         );
 
-        if self.plan.is_new_cluster {
+        if self.plan.cluster == RestoredCluster::New {
             debug_assert!(
                 !self.has_other_members()
                     && members::witnesses(store).is_empty()
@@ -269,7 +336,7 @@ impl<F: Files> Restore<F> {
         writer.sync()?;
 
         // A snapshot would lack the frames that only a running site can apply.
-        if self.plan.is_new_cluster && content.waiting.is_empty() {
+        if self.plan.cluster == RestoredCluster::New && content.waiting.is_empty() {
             dir_writer.save_store(&content.store, writer.end())?;
             let empty = Tail {
                 synced: writer.end(),
