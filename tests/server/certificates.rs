@@ -82,11 +82,14 @@ fn version_1_and_byte_order_marks_work_and_refused_clients_are_logged() {
             .unwrap()
             .replace('\n', "\r\n")
     };
-    fs::write(
-        dir.path().join("all.pem"),
-        format!("\u{feff}{}\u{feff}{}", read("v1.crt"), read("server.key")),
-    )
-    .unwrap();
+    let [certificate, key] = ["v1.crt", "server.key"].map(read);
+    let all = dir.path().join("all.pem");
+
+    // The parser would skip the block behind the second mark.
+    fs::write(&all, format!("\u{feff}{certificate}\u{feff}{key}")).unwrap();
+    let error = startup_error(&dir, "--tls-cert-file all.pem --tls-key-file all.pem");
+    assert!(error.contains("begins with a byte order mark"), "{error}");
+    fs::write(&all, format!("\u{feff}{certificate}{key}")).unwrap();
 
     fs::create_dir(dir.path().join("trusted")).unwrap();
     fs::write(dir.path().join("trusted/1.0"), read("ca.crt")).unwrap();

@@ -65,6 +65,7 @@ mod redis_conf;
 mod repair;
 mod restore;
 mod routes;
+mod saved_files;
 mod scripts;
 mod secrets;
 mod sentinel;

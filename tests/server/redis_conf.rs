@@ -143,7 +143,7 @@ fn lines_that_are_unsafe_to_ignore_are_refused_with_their_location_and_a_hint() 
     for (line, hint) in [
         (
             "requirepass #hunter2",
-            "line 2: the text after `requirepass` is a value for Redis",
+            "line 2: the password can be read in two ways",
         ),
         (
             "rename-command FLUSHALL",
@@ -344,12 +344,11 @@ fn ambiguous_lines_keep_their_meaning_with_a_warning() {
     write(
         &dir,
         "quipu.conf",
-        "requirepass =hunter2\nbind 127.0.0.1\nbind 127.0.0.2\nmaxmemory 2097152\n",
+        "bind 127.0.0.1\nbind 127.0.0.2\nmaxmemory 2097152\n",
     );
 
     let server = spawn_server(&dir, &format!("--config quipu.conf --port {port}"));
     let mut client = server.client(port);
-    client.expect(&[("AUTH hunter2", "+OK")]);
     expect_settings(
         &mut client,
         &[
@@ -359,10 +358,7 @@ fn ambiguous_lines_keep_their_meaning_with_a_warning() {
     );
 
     let output = server.log();
-    assert!(
-        output.matches(" warning ").count() == 3 && !output.contains("hunter2"),
-        "{output}"
-    );
+    assert_eq!(output.matches(" warning ").count(), 2, "{output}");
 }
 
 #[test]

@@ -79,35 +79,34 @@ fn a_file_of_settings_is_read_like_flags() {
 }
 
 #[test]
-fn a_password_in_quotes_is_accepted_with_them_too() {
+fn a_line_gives_exactly_one_password() {
     let dir = temp_dir();
     let path = dir.path().join("quipu.conf");
-    std::fs::write(&path, "requirepass \"sesame\" # for clients\n").unwrap();
+    std::fs::write(&path, "requirepass \"sesame\" # note\n").unwrap();
     let site = Site::start("paris", &format!("--config {}", path.display()));
-    site.client().expect(&[("AUTH sesame", "+OK")]);
-    site.client()
-        .expect(&[(r#"AUTH '"sesame" # for clients'"#, "+OK")]);
-    assert!(site.client().call("AUTH \"sesame").starts_with('-'));
+
+    let mut client = site.client();
+    for other in [r#"'"sesame" # note'"#, r#"'"sesame"'"#] {
+        assert!(
+            client
+                .call(&format!("AUTH {other}"))
+                .starts_with("-WRONGPASS")
+        );
+    }
+    client.expect(&[("AUTH sesame", "+OK")]);
+    assert_eq!(client.call("ACL LIST").matches('#').count(), 1);
 }
 
 #[test]
-fn a_failed_config_set_keeps_the_passwords() {
-    let dir = temp_dir();
-    let path = dir.path().join("quipu.conf");
-    std::fs::write(&path, "requirepass \"sesame\" # for clients\n").unwrap();
-    let site = Site::start("paris", &format!("--config {}", path.display()));
-    let as_written = r#"AUTH '"sesame" # for clients'"#;
-
+fn a_failed_config_set_keeps_the_password() {
+    let site = Site::start("paris", "--requirepass sesame");
     let mut admin = site.client();
     admin.expect(&[("AUTH sesame", "+OK")]);
+
     let reply = admin.call("CONFIG SET requirepass other maxclients nine");
     assert!(reply.starts_with("-ERR CONFIG SET failed"), "{reply}");
-    site.client()
-        .expect(&[("AUTH sesame", "+OK"), (as_written, "+OK")]);
+    site.client().expect(&[("AUTH sesame", "+OK")]);
     assert!(site.client().call("AUTH other").starts_with("-WRONGPASS"));
-
-    admin.expect(&[("CONFIG SET requirepass other", "+OK")]);
-    assert!(site.client().call(as_written).starts_with("-WRONGPASS"));
 }
 
 #[test]

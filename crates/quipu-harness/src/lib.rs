@@ -40,7 +40,7 @@
 //! | [`recorded`] | histories from files, ours and Maelstrom's |
 //! | [`report`] | summary, HTML report, results, and the directory with all of them |
 //!
-//! The other modules are helpers that import no layer. [`archive`] unpacks input files, and [`text_file`] decodes them.
+//! The other modules are helpers that import no layer. [`archive`] unpacks histories, and [`file_error`] names the file in an error.
 //! [`statistics`] computes quantiles, [`zipf`] draws skewed keys, and [`text`] forms plurals.
 //!
 //! `tests/golden` has scripts of small runs with their expected stories. `tests/integration/verdicts` has small nodes
@@ -50,6 +50,8 @@
 pub mod archive;
 pub mod cause;
 pub mod check;
+#[cfg(not(target_family = "wasm"))]
+pub mod file_error;
 pub mod history;
 pub mod model_check;
 #[cfg(not(target_family = "wasm"))]
@@ -58,8 +60,6 @@ pub mod report;
 pub mod run;
 pub mod statistics;
 pub mod text;
-#[cfg(not(target_family = "wasm"))]
-pub mod text_file;
 pub mod workload;
 pub mod world;
 pub mod zipf;

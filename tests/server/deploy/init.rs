@@ -9,6 +9,7 @@ use std::time::SystemTime;
 use quipu_testkit::{Run, TempDir, quipu_command, temp_dir, tool_command};
 use serde_json::{Value, json};
 
+use crate::saved_files::as_saved;
 use crate::{printed, run_quipu};
 
 /// An operator's working directory. The names of files are relative to `cluster` in it.
@@ -396,6 +397,34 @@ fn certificates_of_an_authority_without_its_key_are_kept() {
     desk.refuses("paris tokyo", "from your own CA");
     assert_eq!(desk.changes("paris"), "");
     assert_eq!(desk.read("paris/ca.crt"), authority.read("ca.crt"));
+}
+
+#[test]
+fn passwords_and_settings_are_the_same_however_they_are_saved() {
+    let desk = Desk::with("paris");
+    let clean = format!("# Größe\n{}", desk.read("paris/quipu.conf"));
+    let password = desk.read("app.password") + "\n";
+    let users = desk.read("paris/users.acl");
+
+    let edited = clean.replace("maxmemory 2gb", "maxmemory 1gb");
+    let [.., latin_1] = as_saved(&edited);
+    for (settings, password) in as_saved(&clean).iter().zip(as_saved(&password)) {
+        fs::write(desk.path("paris/quipu.conf"), settings).unwrap();
+        fs::write(desk.path("app.password"), password).unwrap();
+
+        desk.init("--user app --set maxmemory=1gb");
+        assert_eq!(desk.read("paris/users.acl"), users);
+        match String::from_utf8(fs::read(desk.path("paris/quipu.conf")).unwrap()) {
+            Ok(text) => assert_eq!(text.replace('\r', ""), edited),
+            Err(error) => assert_eq!(error.as_bytes(), latin_1),
+        }
+    }
+    assert_eq!(fs::read(desk.path("paris/quipu.conf")).unwrap(), latin_1);
+
+    fs::write(desk.path("app.password"), b"Gr\xf6\xdfe").unwrap();
+    desk.refuses("--user app", "save it as UTF-8");
+    fs::write(desk.path("paris/quipu.conf"), "port 0\n~~~\n").unwrap();
+    desk.refuses("tokyo", "line 2: expected a name");
 }
 
 #[test]

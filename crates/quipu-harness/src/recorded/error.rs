@@ -5,11 +5,11 @@ use std::path::PathBuf;
 
 use quipu_maelstrom::to_json;
 use quipu_node::Value;
+use quipu_text_file::NotText;
 
 use super::source::FILES;
 use crate::archive::UnpackError;
 use crate::history::{OptionError, Workload};
-use crate::text_file::NotText;
 
 /// The maximum number of histories that a message lists.
 const MAX_LISTED: usize = 20;
@@ -26,6 +26,8 @@ pub(super) enum SourceError {
     Unpack(#[from] UnpackError),
     #[error(transparent)]
     NotText(#[from] NotText),
+    #[error("line {0} is not text: save the file as UTF-8")]
+    Encoding(usize),
     #[error("this is Jepsen's binary form of a test: give the `history.edn` beside it")]
     JepsenBinary,
     #[error("it is not an archive")]

@@ -88,7 +88,11 @@ impl Settings {
             .read_sibling("test.edn")
             .or_else(|| source.read_sibling("jepsen.log"))
             .unwrap_or_default();
-        Self(String::from_utf8_lossy(&text[..text.len().min(LOG_BYTES)]).into_owned())
+        Self(
+            quipu_text_file::decode(&text[..text.len().min(LOG_BYTES)])
+                .text
+                .into_owned(),
+        )
     }
 
     /// Returns the options with these settings, and the names of those that were found. Invalid settings are skipped.

@@ -47,8 +47,8 @@ use serde_json::Value as Json;
 
 use crate::cause::check_run;
 use crate::check::{Checked, ReadCheck, ReadCheckName};
+use crate::file_error::FileError;
 use crate::history::{ConsistencyModels, Import, Mistake, OptionError, Options, Run, Workload};
-use crate::text_file::FileError;
 use crate::workload::rules;
 use error::HistoryError;
 use event::{Event, Events, MAX_NODES};
@@ -263,7 +263,8 @@ fn from_quipu(
 ) -> Result<Recorded, HistoryError> {
     // Without valid results, the options are guessed.
     let results = source.read_sibling("results.json");
-    let results: Option<Results> = results.and_then(|text| serde_json::from_slice(&text).ok());
+    let results: Option<Results> =
+        results.and_then(|bytes| serde_json::from_str(&quipu_text_file::decode(&bytes).text).ok());
     let stored = results
         .as_ref()
         .and_then(|results| parse_options(&results.options));

@@ -1,13 +1,17 @@
 //! Finds and reads the history that a path refers to: a file, a directory, stdin, or a file in an archive.
 
+use std::char::REPLACEMENT_CHARACTER;
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+
+use quipu_text_file::Decoded;
 
 use super::TASK;
 use super::error::SourceError;
 use crate::archive::{Archive, Content, unpack};
-use crate::text_file::{self, FileError};
+use crate::file_error::FileError;
 
 /// The names of history files in the directory of a run, in order of preference.
 pub(super) const FILES: [&str; 4] = [
@@ -76,8 +80,7 @@ impl Source {
 
     /// Reads `file`. If it is an archive, `inner` is the path of a history or a directory within it.
     fn read(file: &Path, inner: Option<&Path>) -> Result<Self, SourceError> {
-        let bytes = text_file::read_bytes(file)?;
-        let content = unpack(bytes)?;
+        let content = unpack(read_bytes(file)?)?;
         let (read, inner, archive) = match content {
             Content::File(_) if inner.is_some() => return Err(SourceError::NotAnArchive),
             Content::File(read) => (read, None, None),
@@ -117,7 +120,7 @@ impl Source {
         let archive = archive.map(|archive| (archive, container));
         Ok(Self {
             file,
-            text: decode_history(read.bytes)?,
+            text: decode_history(&read.bytes)?,
             is_cut_off,
             path,
             archive,
@@ -151,7 +154,7 @@ impl Source {
             .read_sibling(name)
             .or_else(|| self.read_sibling(&format!("{name}{GZIP_SUFFIX}")))?;
         match unpack(bytes).ok()? {
-            Content::File(read) => decode_history(read.bytes).ok(),
+            Content::File(read) => decode_history(&read.bytes).ok(),
             Content::Archive(_) => None,
         }
     }
@@ -176,16 +179,37 @@ impl Source {
     }
 }
 
-/// The text of a history. A character that was cut off at its end is left out, like the event that contains it. Of
-/// Markdown with one fenced block, only that block is kept. Fails for Jepsen's binary format.
-fn decode_history(mut bytes: Vec<u8>) -> Result<String, SourceError> {
+/// Reads a file, or stdin for `-`.
+fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+    if path != Path::new("-") {
+        return fs::read(path);
+    }
+
+    let mut bytes = Vec::new();
+    io::stdin().read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// Returns the text of a history. Invalid bytes are refused, because distinct values would become equal. Only the last
+/// character may be incomplete, as in a truncated file.
+fn decode_history(bytes: &[u8]) -> Result<String, SourceError> {
     if bytes.starts_with(b"JEPSEN") {
         return Err(SourceError::JepsenBinary);
     }
 
-    text_file::remove_cut_character(&mut bytes);
-    let text = text_file::decode(bytes)?;
-    Ok(text_file::without_fence(text))
+    let Decoded { text, is_lossy } = quipu_text_file::decode(bytes);
+    // The later lines of a log can quote any output of a program.
+    quipu_text_file::check(text.lines().next().unwrap_or_default())?;
+    if !is_lossy {
+        return Ok(text.into_owned());
+    }
+
+    let text = text.strip_suffix(REPLACEMENT_CHARACTER).unwrap_or(&text);
+    let is_invalid = |line: &str| line.contains(REPLACEMENT_CHARACTER);
+    match text.lines().position(is_invalid) {
+        Some(index) => Err(SourceError::Encoding(index + 1)),
+        None => Ok(text.to_owned()),
+    }
 }
 
 /// Finds the history in a directory, or in its `latest` run, or else the only one in its subdirectories.

@@ -26,7 +26,6 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use quipu_harness::text_file;
 
 use crate::exit::Exit;
 use crate::server;
@@ -133,5 +132,6 @@ impl Cli {
 
 /// Reads a text file that the user has named.
 pub(crate) fn read_text(path: &Path) -> Result<String, Exit> {
-    text_file::read(path).map_err(|error| Exit::usage(format!("`{}`: {error}", path.display())))
+    quipu_text_file::read(path)
+        .map_err(|error| Exit::usage(format!("`{}`: {error}", path.display())))
 }

@@ -15,9 +15,6 @@ use crate::test_flags::{program_name, shell_command};
 /// The file that makes a directory a project. It names the exercise and the language.
 const MARKER: &str = "quipu.json";
 
-/// Some editors on Windows begin a file with this.
-const BYTE_ORDER_MARK: &str = "\u{feff}";
-
 /// Directories that builds and runs create, besides the hidden ones.
 const GENERATED: [&str; 4] = ["__pycache__", "node_modules", "store", "target"];
 
@@ -68,12 +65,10 @@ impl Project {
 
         let directory = relative(root);
         let marker = directory.join(MARKER);
-        let text = fs::read(&marker).map_err(|error| file_error("read", &marker, &error))?;
+        let text =
+            quipu_text_file::read(&marker).map_err(|error| file_error("read", &marker, &error))?;
 
-        let text = text
-            .strip_prefix(BYTE_ORDER_MARK.as_bytes())
-            .unwrap_or(&text);
-        let json: Json = serde_json::from_slice(text).unwrap_or_default();
+        let json: Json = serde_json::from_str(&text).unwrap_or_default();
         let exercise = json["exercise"].as_str().and_then(Exercise::find);
         let language = Language::ALL
             .into_iter()

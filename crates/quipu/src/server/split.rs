@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
-use std::{env, io, slice};
+use std::{env, slice};
 
 use clap::Args;
-use quipu_harness::text_file;
 use quipu_server::settings::{Sources, load};
 use quipu_server::split::{SplitPlan, SplitSummary, split};
 use quipu_server::{Config, format_ranges};
@@ -101,7 +100,6 @@ impl SplitCommand {
             flags: flags.collect(),
             variable: &|name| env::var(name).ok(),
             file: self.config.clone(),
-            read_text: |path| text_file::read(path).map_err(io::Error::other),
         };
         Ok(load(&sources).map_err(Exit::usage)?.config)
     }

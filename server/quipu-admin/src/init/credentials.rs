@@ -70,18 +70,37 @@ fn users(files: &mut Directory) -> Result<String, InitError> {
     for user in rests.filter_map(|rest| rest.split_whitespace().next()) {
         let name = format!("{user}.password");
         let password = files.create(&name, random_hex)?;
-        let hash = password_hash(&password);
-        let hash = hash.ok_or_else(|| InitError::NoPassword(files.path(&name)))?;
+        let hash = password_hash(files, &name, &password)?;
         text = text.replace(&format!("{PLACEHOLDER}{user}"), &hash);
     }
     Ok(text)
 }
 
-/// Returns the hash of the password in a file's text, unless that is empty.
-pub(super) fn password_hash(text: &str) -> Option<String> {
+/// Returns the hash of the password in the `text` of the file `name`.
+pub(super) fn password_hash(
+    files: &Directory,
+    name: &str,
+    text: &str,
+) -> Result<String, InitError> {
+    let password = password(files, name, text)?;
+    Ok(hex(digest(&SHA256, password.as_bytes()).as_ref()))
+}
+
+/// Returns the password in the `text` of the file `name`.
+pub(super) fn password<'a>(
+    files: &Directory,
+    name: &str,
+    text: &'a str,
+) -> Result<&'a str, InitError> {
     // An editor adds a line break, which `$(cat FILE)` drops.
     let password = text.trim_end_matches(['\r', '\n']);
-    (!password.is_empty()).then(|| hex(digest(&SHA256, password.as_bytes()).as_ref()))
+    if password.is_empty() {
+        return Err(InitError::NoPassword(files.path(name)));
+    }
+    if password.contains(char::REPLACEMENT_CHARACTER) {
+        return Err(InitError::PasswordEncoding(files.path(name)));
+    }
+    Ok(password)
 }
 
 pub(super) fn random_bytes<const N: usize>() -> Result<[u8; N], InitError> {

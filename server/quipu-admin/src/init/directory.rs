@@ -101,7 +101,7 @@ impl Directory {
             return Ok(Some(write.text.clone()));
         }
         let path = self.path(name);
-        match fs::read_to_string(&path) {
+        match quipu_text_file::read(&path) {
             Ok(text) => Ok(Some(text)),
             // A broken link is not missing: its target may be on a disk that is not mounted.
             Err(error) if error.kind() == ErrorKind::NotFound && !path.is_symlink() => Ok(None),
@@ -243,7 +243,8 @@ fn write_file(path: &Path, text: &str, is_new: bool) -> io::Result<()> {
         return Err(ErrorKind::AlreadyExists.into());
     }
 
-    file.write_all(text.as_bytes())?;
+    let original = if is_new { Vec::new() } else { fs::read(&path)? };
+    file.write_all(&quipu_text_file::encode(text, &original))?;
     file.sync_all()?;
     fs::rename(&temporary, &path)?;
     File::open(directory)?.sync_all()

@@ -96,6 +96,8 @@ pub enum InitError {
     NoRules(String),
     #[error("`{}` has no password: write one into it, or delete it", .0.display())]
     NoPassword(PathBuf),
+    #[error("`{}` has an unknown encoding: save it as UTF-8", .0.display())]
+    PasswordEncoding(PathBuf),
     #[error(
         "`{}` is not in use, because a newer `users.acl` has other passwords: add it with `quipu init --user {}`, or delete it",
         .0.display(), .1

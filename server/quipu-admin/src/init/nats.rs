@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::certificates::Identity;
-use super::credentials::random_hex;
+use super::credentials::{password, random_hex};
 use super::directory::Directory;
 use super::member::{Member, join_address};
 use super::site::{Site, absolute};
@@ -54,8 +54,8 @@ pub(super) fn create(
     }
 
     // NATS would read a value that begins with a digit as a number.
-    let password = files.create("nats.password", || Ok(format!("p{}", random_hex()?)))?;
-    let password = password.trim_end();
+    let text = files.create("nats.password", || Ok(format!("p{}", random_hex()?)))?;
+    let password = password(files, "nats.password", &text)?.trim_end();
     let authority = files.read("ca.crt")?.unwrap_or_default();
     for node in &nodes {
         let identity = Identity::new(&node.name, "nats");

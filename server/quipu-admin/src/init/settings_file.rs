@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
-use quipu_server::settings::{Arity, Setting, find, split_line};
+use quipu_server::settings::{self, Arity, Entry, Privacy, Setting, find, parse_line};
 
 use super::InitError;
 
@@ -65,6 +65,12 @@ impl SettingsFile {
         }
     }
 
+    /// Returns the message for the first line that the server cannot parse.
+    pub(super) fn syntax_error(&self) -> Option<String> {
+        let mut lines = (1..).zip(&self.lines);
+        lines.find_map(|(number, line)| Some(format!("line {number}: {}", parse_line(line).err()?)))
+    }
+
     /// Gives a setting one line with this value, in place of its last one. An empty value removes its lines.
     pub(super) fn set(&mut self, name: &str, value: &str) {
         let setting = find(name);
@@ -73,12 +79,11 @@ impl SettingsFile {
             .then(|| format!("{} {}", written_name.unwrap_or(name), quote(setting, value)));
 
         for old in self.lines.iter_mut().rev() {
-            let Some((_, _, comment)) = split_line(old).filter(|(own, ..)| is_same(own, name))
-            else {
+            let Some(entry) = entry(old).filter(|entry| is_same(&entry.name, name)) else {
                 continue;
             };
-            *old = match (line.take(), comment.trim()) {
-                (Some(line), _) => format!("{line}{}\n", comment.trim_end()),
+            *old = match (line.take(), entry.comment.trim()) {
+                (Some(line), _) => entry.replace_with(&line) + "\n",
                 (None, "") => String::new(),
                 (None, comment) => format!("{comment}\n"),
             };
@@ -120,8 +125,7 @@ impl SettingsFile {
     pub(super) fn differences(&self, other: &Self) -> BTreeSet<String> {
         let lines = self.lines.iter().chain(&other.lines);
         lines
-            .filter_map(|line| split_line(line))
-            .map(|(name, ..)| name)
+            .filter_map(|line| Some(entry(line)?.name))
             .filter(|name| !OF_ONE_SITE.contains(&&**name))
             .filter(|name| !["bind", "peer", "tls-ca-cert-file"].contains(&&**name))
             .filter(|name| !self.values(name).eq(other.values(name)))
@@ -129,9 +133,13 @@ impl SettingsFile {
     }
 
     fn values(&self, name: &str) -> impl Iterator<Item = String> {
-        let lines = self.lines.iter().filter_map(|line| split_line(line));
-        lines.filter_map(move |(own, value, _)| is_same(&own, name).then_some(value))
+        let entries = self.lines.iter().filter_map(|line| entry(line));
+        entries.filter_map(move |entry| is_same(&entry.name, name).then_some(entry.value))
     }
+}
+
+fn entry(line: &str) -> Option<Entry<'_>> {
+    parse_line(line).ok().flatten()
 }
 
 /// Returns true if two names mean the same setting.
@@ -140,13 +148,15 @@ fn is_same(one: &str, other: &str) -> bool {
     canonical(one) == canonical(other)
 }
 
-/// Quotes a single value if the server would otherwise read it differently.
+/// Quotes a value if necessary, unless it consists of several words.
 fn quote(setting: Option<&Setting>, value: &str) -> String {
-    let is_plain = |ch: char| ch.is_ascii_alphanumeric() || "-_./:@,[]%*".contains(ch);
-    let is_single =
-        setting.is_some_and(|setting| matches!(setting.arity, Arity::One | Arity::Repeated));
-    if !is_single || value.chars().all(is_plain) {
-        return value.to_owned();
+    let has_words = setting.is_none_or(|setting| {
+        setting.arity.is_list()
+            || setting.arity == Arity::Words && setting.privacy == Privacy::Public
+    });
+    if has_words {
+        value.to_owned()
+    } else {
+        settings::quote(value)
     }
-    format!("\"{}\"", value.replace('\\', "\\\\").replace('"', "\\\""))
 }

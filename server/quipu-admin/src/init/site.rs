@@ -1,6 +1,7 @@
 //! The sites of a cluster: their settings, their addresses, and their lists of peers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::{self, Path};
 
 use quipu_server::DEFAULT_PORT;
@@ -54,8 +55,11 @@ impl Site {
     }
 
     fn read(files: &Directory, name: String) -> Result<Self, InitError> {
-        let text = files.read(&format!("{name}/{SETTINGS}"))?;
-        let settings = SettingsFile::parse(&text.unwrap_or_default());
+        let file = format!("{name}/{SETTINGS}");
+        let settings = SettingsFile::parse(&files.read(&file)?.unwrap_or_default());
+        if let Some(error) = settings.syntax_error() {
+            return Err(InitError::File(files.path(&file), io::Error::other(error)));
+        }
 
         // A hand-written file can leave the address to a flag.
         let announced = settings

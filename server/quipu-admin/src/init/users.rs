@@ -66,7 +66,13 @@ struct UsersFile {
 
 impl UsersFile {
     fn position(&self, user: &str) -> Option<usize> {
-        let is_own = |line: &String| line.split_whitespace().take(2).eq(["user", user]);
+        let is_own = |line: &String| {
+            let mut words = line.split_whitespace();
+            words
+                .next()
+                .is_some_and(|word| word.eq_ignore_ascii_case("user"))
+                && words.next() == Some(user)
+        };
         self.lines.iter().position(is_own)
     }
 
@@ -167,7 +173,7 @@ fn follow_password(
 ) -> Result<(), InitError> {
     let name = format!("{user}{SUFFIX}");
     let text = files.read(&name)?.unwrap_or_default();
-    let hash = password_hash(&text).ok_or_else(|| InitError::NoPassword(files.path(&name)))?;
+    let hash = password_hash(files, &name, &text)?;
     let own = [format!("#{hash}"), format!(">{}", text.trim_end())];
 
     let lines: Option<Vec<_>> = copies.iter().map(|copy| copy.rules(user)).collect();

@@ -45,6 +45,8 @@ impl From<UserError> for ErrorReply {
 pub(crate) enum LineError {
     #[error("{file}:{line} should start with user keyword followed by the username. ")]
     NoUser { file: String, line: usize },
+    #[error("{file}:{line}: only comments can have another encoding: save the file as UTF-8. ")]
+    Encoding { file: String, line: usize },
     #[error("{file}:{line}: {error}. ")]
     Rules {
         file: String,
@@ -62,6 +64,18 @@ pub(crate) enum RulesError {
     InvalidRule { rule: String, error: RuleError },
     #[error("Unmatched parenthesis in acl selector starting at '{0}'.")]
     UnmatchedParenthesis(String),
+}
+
+impl RulesError {
+    /// Hides an invalid rule unless it is a permission, because it can be a password or a part of one.
+    pub(super) fn without_password(mut self) -> Self {
+        if let Self::InvalidRule { rule, .. } = &mut self
+            && !rule.starts_with(['+', '-', '~', '%', '&', '('])
+        {
+            "(redacted)".clone_into(rule);
+        }
+        self
+    }
 }
 
 /// The reason why one rule is invalid. The texts are those of Redis.

@@ -1,6 +1,7 @@
 //! The users in a site's configuration: an ACL file or `user` lines. The cluster records which configuration each
 //! site has applied, in metadata fields of the reserved key. A *source* here is one such file, or the `user` lines.
 
+use std::char::REPLACEMENT_CHARACTER;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -26,7 +27,8 @@ pub(crate) struct UserSource {
     pub(crate) kind: UserSourceKind,
     /// The name of the source in messages.
     pub(crate) name: String,
-    pub(crate) text: String,
+    /// The bytes of the file or the lines. Their hash tells whether the source has been edited.
+    pub(crate) content: Vec<u8>,
     pub(crate) users: BTreeMap<String, User>,
 }
 
@@ -69,7 +71,7 @@ impl UserSource {
         Ok(Self {
             kind,
             name: "the `user` lines".to_owned(),
-            text: text.to_owned(),
+            content: text.into(),
             users: parse(catalog, "`user` line", text)?,
         })
     }
@@ -77,14 +79,15 @@ impl UserSource {
     /// Reads the users of an ACL file.
     pub(crate) fn file(catalog: &'static Catalog, path: &Path) -> Result<Self, UserError> {
         let name = path.display().to_string();
-        let text = fs::read_to_string(path)
-            .map_err(|error| UserError::Unreadable(path.to_owned(), error))?;
-        let users = parse(catalog, &name, text.trim_start_matches('\u{feff}'))?;
+        let unreadable = |error| UserError::Unreadable(path.to_owned(), error);
+        let content = fs::read(path).map_err(unreadable)?;
+        let text = quipu_text_file::from_bytes(&content).map_err(unreadable)?;
+        let users = parse(catalog, &name, &text)?;
 
         Ok(Self {
             kind: UserSourceKind::File,
             name: format!("`{name}`"),
-            text,
+            content,
             users,
         })
     }
@@ -94,13 +97,13 @@ impl UserSource {
         Self {
             kind,
             name: String::new(),
-            text,
+            content: text.into_bytes(),
             users: BTreeMap::new(),
         }
     }
 
     fn hash(&self) -> String {
-        user::hash(self.text.as_bytes())
+        user::hash(&self.content)
     }
 }
 
@@ -111,7 +114,7 @@ impl AppliedSource {
     }
 }
 
-/// Parses `user` lines. `name` identifies their source in errors. Fails with the errors of all invalid lines.
+/// Parses `user` lines and comments. `name` identifies their source in errors. Fails with the errors of all invalid lines.
 pub(crate) fn parse(
     catalog: &'static Catalog,
     name: &str,
@@ -121,17 +124,27 @@ pub(crate) fn parse(
     let mut errors = Vec::new();
 
     for (line, content) in (1..).zip(text.lines()) {
-        if content.trim().is_empty() {
+        if content.trim().is_empty() || content.trim_start().starts_with('#') {
             continue;
         }
-
-        let args: Vec<&str> = content.split_ascii_whitespace().collect();
-        let ["user", user, rules @ ..] = &args[..] else {
-            errors.push(LineError::NoUser {
+        if content.contains(REPLACEMENT_CHARACTER) {
+            errors.push(LineError::Encoding {
                 file: name.to_owned(),
                 line,
             });
             continue;
+        }
+
+        let args: Vec<&str> = content.split_ascii_whitespace().collect();
+        let (user, rules) = match &args[..] {
+            [keyword, user, rules @ ..] if keyword.eq_ignore_ascii_case("user") => (user, rules),
+            _ => {
+                errors.push(LineError::NoUser {
+                    file: name.to_owned(),
+                    line,
+                });
+                continue;
+            }
         };
 
         let mut new = User::new(catalog);
@@ -139,7 +152,7 @@ pub(crate) fn parse(
             errors.push(LineError::Rules {
                 file: name.to_owned(),
                 line,
-                error,
+                error: error.without_password(),
             });
         }
         if users.insert((*user).to_owned(), new).is_some() {
@@ -208,7 +221,9 @@ pub(crate) fn applied_at(site: &Site) -> Option<AppliedSource> {
 pub(crate) fn record_applied(site: &mut Site, source: &UserSource) {
     let kind = match source.kind {
         UserSourceKind::File => "file",
-        UserSourceKind::Lines if !source.text.is_empty() || applied_at(site).is_some() => "lines",
+        UserSourceKind::Lines if !source.content.is_empty() || applied_at(site).is_some() => {
+            "lines"
+        }
         UserSourceKind::Lines | UserSourceKind::None => return,
     };
 
@@ -273,5 +288,29 @@ mod tests {
         ] {
             assert!(errors.contains(part), "{errors}");
         }
+    }
+
+    #[test]
+    fn an_error_names_the_line_and_no_password() {
+        for rule in [">hunter2\u{fffd}", "<hunter2", "#hunter2", "hunter2"] {
+            let text = format!("# Gr\u{fffd}e\nUSER ann on {rule}");
+            let error = parse(catalog(), "f", &text).err().unwrap().to_string();
+            assert!(
+                error.starts_with("f:2: ") && !error.contains("hunter2"),
+                "{error}"
+            );
+        }
+    }
+
+    /// Data directories store this hash. Another one would let an unchanged file replace the cluster's users.
+    #[test]
+    fn the_hash_of_a_file_is_that_of_its_bytes() {
+        let dir = quipu_testkit::temp_dir();
+        let path = dir.path().join("users.acl");
+        let content = "\u{feff}user ann on\r\n";
+        fs::write(&path, content).unwrap();
+
+        let source = UserSource::file(catalog(), &path).unwrap();
+        assert_eq!(source.hash(), user::hash(content.as_bytes()));
     }
 }

@@ -148,10 +148,7 @@ impl Users {
         let default = stored
             .entry(DEFAULT.to_owned())
             .or_insert_with(|| User::unlimited(catalog));
-        let passwords = [&config.password, &config.legacy_password]
-            .into_iter()
-            .flatten();
-        default.apply_site_passwords(passwords, config.is_local());
+        default.apply_site_password(config.password.as_deref(), config.is_local());
 
         Self {
             catalog,

@@ -61,15 +61,12 @@ impl User {
         }
     }
 
-    /// Replaces `nopass` by the passwords of the site's `requirepass`. If it has none, the user stays enabled only on a
-    /// server that other machines cannot reach. Does nothing for a user without `nopass`.
-    pub(super) fn apply_site_passwords<'a>(
-        &mut self,
-        passwords: impl Iterator<Item = &'a String>,
-        is_local: bool,
-    ) {
+    /// Replaces `nopass` by the site's `requirepass`. If it has none, the user stays enabled only on a server that other
+    /// machines cannot reach. Does nothing for a user without `nopass`.
+    pub(super) fn apply_site_password(&mut self, password: Option<&str>, is_local: bool) {
         if self.needs_no_password {
-            self.passwords = passwords
+            self.passwords = password
+                .iter()
                 .map(|password| hash(password.as_bytes()))
                 .collect();
             self.needs_no_password = self.passwords.is_empty();

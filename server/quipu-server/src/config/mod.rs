@@ -14,10 +14,10 @@ pub(crate) mod service;
 pub(crate) mod url;
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::str::FromStr;
-use std::{fmt, io};
 
 use quipu_site::Role;
 use quipu_store::{Mode, Policy};
@@ -95,9 +95,6 @@ pub struct Config {
     /// A function that the event loop and the disk's threads call regularly, so that the allocator can release the
     /// memory that it keeps for each of them.
     pub purge_thread: fn(),
-    /// The password as releases with format 4 read it from a settings file, with quotes and comment, if that differs.
-    /// Clients may still send it.
-    pub legacy_password: Option<String>,
     /// Encrypted connections.
     pub tls: Tls,
     /// The file of users.
@@ -149,7 +146,6 @@ impl Default for Config {
             remember_ids: 24 * 3600,
             allocated: None,
             purge_thread: || {},
-            legacy_password: None,
             tls: Tls::default(),
             acl_file: None,
             users: String::new(),
@@ -176,7 +172,6 @@ pub struct SettingsFile {
     pub(crate) values: FileValues,
     /// The flags of the start, which a further reading needs.
     pub(crate) flags: Vec<(String, String)>,
-    pub(crate) read_text: fn(&Path) -> io::Result<String>,
 }
 
 /// The values that a file gives to each setting, by name. A setting without a line has an empty list.

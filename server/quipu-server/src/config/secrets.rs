@@ -1,7 +1,7 @@
 //! The file with the cluster's secrets. It has two while one replaces the other.
 
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use sha2::{Digest, Sha256};
 
@@ -22,9 +22,9 @@ pub(crate) enum SecretFileError {
 ///
 /// Anything but a single word is refused, because a remark must not become a secret that is easy to guess.
 pub(crate) fn read(path: &Path) -> Result<Vec<String>, SecretFileError> {
-    let bytes = fs::read(path).map_err(|error| SecretFileError::Read(path.to_owned(), error))?;
-    let text = String::from_utf8_lossy(&bytes);
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let text = quipu_text_file::read(path)
+        .map_err(|error| SecretFileError::Read(path.to_owned(), error))?;
+    let lines = text.lines().map(str::trim);
 
     let mut secrets = Vec::new();
     for (line, number) in lines.zip(1..) {

@@ -33,9 +33,7 @@ pub(super) fn add_credentials(
 ) -> Result<ConnectOptions, NatsError> {
     if let Some(path) = &settings.credentials {
         let unusable = |error| NatsError::new(format!("cannot use `{}`: {error}", path.display()));
-        let text = std::fs::read_to_string(path)
-            .map_err(unusable)?
-            .replace('\u{feff}', "");
+        let text = quipu_text_file::read(path).map_err(unusable)?;
         let seed = text
             .lines()
             .map(str::trim)

@@ -56,9 +56,6 @@ pub enum PemError {
     /// The file cannot be read.
     #[error(transparent)]
     Unreadable(io::Error),
-    /// The file begins with the byte order mark of UTF-16.
-    #[error("it is in UTF-16: save it as UTF-8")]
-    Utf16,
     /// The file has a binary format.
     #[error("it is in DER or PKCS#12 format: convert it to PEM")]
     Binary,

@@ -139,18 +139,14 @@ fn describe_unsupported(key: &PrivateKeyDer<'_>) -> &'static str {
     }
 }
 
-/// Reads a PEM file, and removes its UTF-8 byte order marks; concatenated files can have several. Fails for UTF-16 and
-/// for DER.
+/// Reads a PEM file. Fails for DER.
 fn read(file: &Path) -> Result<String, TlsError> {
-    let reason = match fs::read(file) {
-        Ok(bytes) => match bytes[..] {
-            [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => PemError::Utf16,
-            [0x30, 0x81..=0x83, ..] => PemError::Binary,
-            _ => return Ok(String::from_utf8_lossy(&bytes).replace('\u{feff}', "")),
-        },
-        Err(error) => PemError::Unreadable(error),
-    };
-    Err(TlsError::file(file, reason))
+    let unreadable = |error| TlsError::file(file, PemError::Unreadable(error));
+    let bytes = fs::read(file).map_err(unreadable)?;
+    if let [0x30, 0x81..=0x83, ..] = bytes[..] {
+        return Err(TlsError::file(file, PemError::Binary));
+    }
+    quipu_text_file::from_bytes(&bytes).map_err(unreadable)
 }
 
 fn contains(bytes: &[u8], part: &[u8]) -> bool {

@@ -236,7 +236,7 @@ pub fn split_args(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut rest = line.trim_ascii();
     let mut args = Vec::new();
     while !rest.is_empty() {
-        let (arg, after) = inline_arg(rest)?;
+        let (arg, after) = first_arg(rest)?;
         args.push(arg);
         rest = after.trim_ascii_start();
     }
@@ -244,7 +244,7 @@ pub fn split_args(line: &[u8]) -> Option<Vec<Vec<u8>>> {
 }
 
 /// Returns a line's first argument, which ends at a space outside quotes or at a closing quote, and the rest.
-fn inline_arg(mut rest: &[u8]) -> Option<(Vec<u8>, &[u8])> {
+pub(crate) fn first_arg(mut rest: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     let mut arg = Vec::new();
     let mut quote = None;
     loop {

@@ -2,7 +2,7 @@
 //! the small files, and reveal a missing range.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
@@ -62,14 +62,11 @@ pub(super) fn verify(
 }
 
 fn read(path: &Path) -> Result<Checksums, OfflineError> {
-    let bytes = fs::read(path).map_err(unusable(path))?;
-    let text = String::from_utf8_lossy(&bytes);
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let text = quipu_text_file::read(path).map_err(unusable(path))?;
+    let lines = text.lines().map(str::trim);
 
     let parse = |(line, number): (&str, usize)| match line.split_once(char::is_whitespace) {
-        Some((sum, name)) if sum.len() == DIGITS && !name.contains('\r') => {
-            Ok((name.trim().to_owned(), sum.to_owned()))
-        }
+        Some((sum, name)) if sum.len() == DIGITS => Ok((name.trim().to_owned(), sum.to_owned())),
         _ => Err(OfflineError::Checksums(path.to_owned(), number)),
     };
     lines

@@ -287,8 +287,15 @@ impl Server {
 
     /// Writes all users into the ACL file, and records it as the latest source.
     pub(crate) fn save_acl_file(&mut self, range: u16, path: &Path) -> std::io::Result<()> {
-        let source = UserSource::saved(UserSourceKind::File, self.acl.users().text());
-        files::replace(path, source.text.as_bytes())?;
+        let text = self.acl.users().text();
+        if text.contains(char::REPLACEMENT_CHARACTER) {
+            return Err(std::io::Error::other(
+                "a user has U+FFFD, which a start would refuse",
+            ));
+        }
+
+        let source = UserSource::saved(UserSourceKind::File, text);
+        files::replace(path, &source.content)?;
         self.record_latest(range, &source);
         Ok(())
     }

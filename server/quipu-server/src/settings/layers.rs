@@ -72,13 +72,6 @@ impl Layer {
     pub(super) fn line(&self, name: &str) -> Option<&Line> {
         self.lines.iter().find(|line| line.name == name)
     }
-
-    /// Returns a setting's raw text with quotes and comment, which releases with storage format 4 used as its value.
-    /// Returns `None` if the setting is missing or empty, or if the parsed value is the same.
-    pub(super) fn legacy_value(&self, name: &str) -> Option<String> {
-        let line = self.line(name)?;
-        (!line.value.is_empty() && line.value != line.raw_value).then(|| line.raw_value.clone())
-    }
 }
 
 /// Returns the last value of a directive, unless it is empty.
@@ -107,8 +100,8 @@ pub(super) struct Directives {
 }
 
 impl Directives {
-    /// Sorts the lines. `flags` has the settings that override them.
-    pub(super) fn sort(lines: &[Line], flags: &Layer) -> Result<Self, LoadError> {
+    /// Sorts the lines.
+    pub(super) fn sort(lines: &[Line]) -> Result<Self, LoadError> {
         let mut sorted = Self::default();
         for (at, line) in lines.iter().enumerate() {
             let name = directives::canonical(&line.name);
@@ -116,14 +109,10 @@ impl Directives {
                 .iter()
                 .any(|later| directives::canonical(&later.name) == name);
 
-            let Some(setting) = find(name) else {
-                sorted.add_directive(name, line, is_last)?;
-                continue;
-            };
-            if is_last && flags.values(setting).is_empty() {
-                sorted.warnings.extend(line.ambiguity()?);
+            match find(name) {
+                Some(setting) => sorted.add_setting(setting, line),
+                None => sorted.add_directive(name, line, is_last)?,
             }
-            sorted.add_setting(setting, line);
         }
         Ok(sorted)
     }
@@ -145,8 +134,7 @@ impl Directives {
 
     /// Returns true if a `bind` line replaces the earlier ones, as in Redis.
     ///
-    /// Earlier releases combined the lines. So lines of one file with only distinct, specific IP addresses are still
-    /// combined, and a warning is recorded.
+    /// Lines of one file with only distinct, specific IP addresses add up instead, with a warning.
     fn replaces_addresses(&mut self, line: &Line) -> bool {
         let earlier = self
             .layer
@@ -182,6 +170,10 @@ impl Directives {
             _ if name == "dir" => {}
             _ if name == "user" => self.users.extend(["user ", &line.value, "\n"]),
             _ if name == "rename-command" => self.renamed.extend(parse_rename(line)?),
+            // A word on its own can be a password.
+            None if !line.has_value => {
+                return Err(line.error("there is no such setting; see `quipu serve --help`"));
+            }
             None => {
                 let message = format!("there is no setting `{name}`; see `quipu serve --help`");
                 return Err(line.error(message));

@@ -8,12 +8,11 @@
 //! - `values.rs`: the parsers and formats of values. `setters.rs`: the longer functions of entries.
 //! - `directives.rs`: the directives of Redis that are not in the table.
 //! - `sources.rs`: turns flags, variables and a file into a [`Config`](crate::Config). `layers.rs`: the lines of each.
-//! - `file.rs`, `encoding.rs`: the syntax of the configuration file.
+//! - `file.rs`: reads and rewrites the configuration file. `syntax.rs`: parses one of its lines.
 //! - `running.rs`: reads and changes the settings of a running server. `comparison.rs`: compares them with the present file.
 
 pub(crate) mod comparison;
 pub mod directives;
-mod encoding;
 mod error;
 pub(crate) mod file;
 mod layers;
@@ -21,6 +20,7 @@ pub(crate) mod running;
 mod setters;
 mod setting;
 mod sources;
+mod syntax;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -28,7 +28,7 @@ mod values;
 
 pub use error::LoadError;
 pub(crate) use error::SettingError;
-pub use file::{ReadText, split_line};
 pub use setting::{Arity, Privacy, Section, Setting};
 pub use sources::{Loaded, Sources, load};
+pub use syntax::{Entry, SyntaxError, parse_line, quote};
 pub use table::{SECTIONS, find, is_credential};

@@ -175,7 +175,6 @@ pub(super) fn password(server: &mut Server, text: &str) -> Result<(), SettingErr
     }
 
     config.password = (!text.is_empty()).then(|| text.to_owned());
-    config.legacy_password = None;
     server.reload_users();
     Ok(())
 }

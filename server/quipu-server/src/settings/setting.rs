@@ -77,7 +77,7 @@ pub enum Privacy {
     Public,
     /// The value can be a URL with a password, so neither messages nor `--help` show it.
     Redacted,
-    /// The value is redacted, and can be any text. A line that Redis would read differently is reported.
+    /// The value is redacted, and can be any text. A line that can be read in two ways is refused.
     Credential,
 }
 

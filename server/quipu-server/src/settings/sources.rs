@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use quipu_store::prefix_warning;
 
 use super::error::LoadError;
-use super::file::{self, Line, ReadText};
+use super::file::{self, Line};
 use super::layers::{Directives, Layer, last_value};
 use super::setting::{Arity, Privacy, Setting};
 use super::table::{all, find};
@@ -30,8 +30,6 @@ pub struct Sources<'a> {
     pub variable: &'a dyn Fn(&str) -> Option<String>,
     /// The configuration file.
     pub file: Option<PathBuf>,
-    /// The reader of that file, and of those that it includes.
-    pub read_text: ReadText,
 }
 
 /// The settings of all sources.
@@ -52,9 +50,9 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
     let dir_flag = last_value(&directive_flags, "dir").map(str::to_owned);
     let mut warnings = Vec::new();
     let mut lines = sources.read_file(&mut warnings)?;
-    lines.extend(file::expand_includes(directive_flags, sources.read_text)?);
+    lines.extend(file::expand_includes(directive_flags)?);
 
-    let mut directives = Directives::sort(&lines, &flags)?;
+    let mut directives = Directives::sort(&lines)?;
     warnings.append(&mut directives.warnings);
     let mut values = file_values(&directives, &lines);
     let mut layers = Layers {
@@ -79,7 +77,6 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
     let mut config = layers.config()?;
     check_shared_log(config.shared_log.as_ref())?;
     layers.apply_peer_urls(&mut config, &mut warnings)?;
-    config.legacy_password = layers.legacy_password();
     config.more.append(&mut directives.stored);
     config.users = directives.users;
     config.renamed_commands = directives.renamed;
@@ -92,7 +89,6 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
         is_regular: paths.all(|path| path.is_file()),
         values,
         flags: sources.flags.clone(),
-        read_text: sources.read_text,
         has_all_users: lines
             .iter()
             .all(|line| line.name != "user" || line.file == sources.file),
@@ -141,13 +137,12 @@ pub(super) fn read_again(file: &SettingsFile) -> Result<(FileValues, String), Lo
         flags: file.flags.clone(),
         variable: &|_| None,
         file: Some(file.path.clone()),
-        read_text: file.read_text,
     };
-    let (flags, directive_flags) = sources.split_flags();
+    let (_, directive_flags) = sources.split_flags();
     let mut lines = sources.read_file(&mut Vec::new())?;
-    lines.extend(file::expand_includes(directive_flags, file.read_text)?);
+    lines.extend(file::expand_includes(directive_flags)?);
 
-    let directives = Directives::sort(&lines, &flags)?;
+    let directives = Directives::sort(&lines)?;
     Ok((file_values(&directives, &lines), directives.users))
 }
 
@@ -214,7 +209,7 @@ impl Sources<'_> {
             return Ok(Vec::new());
         };
 
-        let lines = file::read(path, self.read_text)?;
+        let lines = file::read(path)?;
         if lines.is_empty() {
             warnings.push(format!("`{}` has no settings", path.display()));
         }
@@ -279,7 +274,7 @@ impl Layers {
     }
 
     /// Lets the image's data directory override the file's if only the former has the data of a site, and returns a
-    /// warning then. Earlier container images always overrode the file's directory.
+    /// warning then. The server would otherwise start empty, outside its volume.
     fn keep_data_in_volume(&mut self) -> Option<String> {
         let volume = self.image.value("data")?;
         let chosen = self.file.value("data")?;
@@ -357,19 +352,13 @@ impl Layers {
 
         let line = self.file.line(setting.name)?;
         let problem = match self.chosen(setting).first() {
-            None if line.raw_value.is_empty() => "has no value, so none is set".to_owned(),
+            None if !line.has_value => "has no value, so none is set".to_owned(),
             Some(chosen) if !line.value.is_empty() && chosen.value != line.value => {
                 format!("is overridden by {}", chosen.origin())
             }
             _ => return None,
         };
         Some(format!("{}: `{}` {problem}", line.origin(), setting.name))
-    }
-
-    /// Returns the password of the file as the first release parsed it, unless it is overridden.
-    fn legacy_password(&self) -> Option<String> {
-        let legacy = self.file.legacy_value("requirepass");
-        legacy.filter(|_| self.override_of("requirepass").is_none())
     }
 
     const fn by_precedence(&self) -> [&Layer; 4] {

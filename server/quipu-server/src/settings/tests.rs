@@ -27,12 +27,13 @@ fn loaded(flags: &str, variables: &str, file: &str) -> Result<Loaded, LoadError>
     };
     let variables = pairs(variables);
 
-    // The file's name is its content.
+    let dir = quipu_testkit::temp_dir();
+    let path = dir.path().join("quipu.conf");
+    fs::write(&path, file.replace("; ", "\n")).unwrap();
     load(&Sources {
         flags: pairs(flags),
         variable: &|wanted| Some(variables.iter().find(|(name, _)| name == wanted)?.1.clone()),
-        file: Some(file.into()),
-        read_text: |path| Ok(path.to_string_lossy().replace("; ", "\n")),
+        file: Some(path),
     })
 }
 
@@ -237,6 +238,15 @@ fn an_invalid_value_is_reported_with_its_origin_even_if_it_is_overridden() {
     assert!(
         redacted.contains("nats://") && !redacted.contains("hunter2"),
         "{redacted}"
+    );
+}
+
+#[test]
+fn a_password_on_a_line_of_its_own_is_not_printed() {
+    let error = error("", "", "requirepass; hunter2");
+    assert!(
+        error.contains("line 2: ") && !error.contains("hunter2"),
+        "{error}"
     );
 }
 

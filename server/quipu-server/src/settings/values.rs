@@ -135,7 +135,7 @@ pub(super) fn stream_size(text: &str) -> Result<u64, SettingError> {
     bytes.ok_or(SettingError::StreamSize)
 }
 
-/// Parses `maxmemory` at the start. Without a unit, Redis counts bytes, and earlier releases count megabytes.
+/// Parses `maxmemory` at the start. A small number without a unit counts megabytes, where Redis counts bytes.
 pub(super) fn memory_limit(text: &str) -> Result<u64, SettingError> {
     match without_unit(text) {
         Some(megabytes @ ..MEMORY_IN_BYTES) => Ok(megabytes << 20),
@@ -143,7 +143,7 @@ pub(super) fn memory_limit(text: &str) -> Result<u64, SettingError> {
     }
 }
 
-/// Returns a warning if Redis or an earlier release reads `maxmemory` as another plausible limit.
+/// Returns a warning if `maxmemory` is a plausible limit both in bytes and in megabytes.
 pub(super) fn memory_warning(text: &str) -> Option<String> {
     let number = without_unit(text).filter(|number| *number >= AMBIGUOUS_MEMORY)?;
     let unit = if number < MEMORY_IN_BYTES {

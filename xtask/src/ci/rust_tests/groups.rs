@@ -6,6 +6,7 @@ pub(crate) const LIBRARY: &[&str] = &[
     "quipu-histories",
     "quipu-laws",
     "quipu-replica",
+    "quipu-text-file",
 ];
 
 /// The server's pure core, and its simulator.

@@ -1,12 +1,13 @@
 //! Loads a saved run, and checks what may have been edited by hand.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::path::Path;
 
 use super::{FILE_NAME, SavedRun, VERSION};
+use crate::file_error::FileError;
 use crate::history::{Action, OptionError, Workload};
 use crate::run::fault_nodes::nodes_of;
-use crate::text_file::{self, FileError, ReadError};
 use crate::workload::{ClientView, rules};
 
 /// The reason why a file is not a run that can be replayed.
@@ -15,7 +16,7 @@ enum LoadError {
     #[error("the file does not exist")]
     Missing,
     #[error(transparent)]
-    Read(#[from] ReadError),
+    Read(#[from] io::Error),
     #[error(transparent)]
     Json(#[from] serde_json::Error),
     #[error("the format has version {0}, but this program reads version {VERSION}")]
@@ -51,8 +52,8 @@ impl SavedRun {
     }
 
     fn read(path: &Path) -> Result<Self, LoadError> {
-        let text = text_file::read(path)?;
-        let saved: Self = serde_json::from_slice(text.as_bytes())?;
+        let text = quipu_text_file::read(path)?;
+        let saved: Self = serde_json::from_str(&text)?;
         if saved.version != VERSION {
             return Err(LoadError::Version(saved.version));
         }

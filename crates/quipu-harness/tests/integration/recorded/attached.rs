@@ -12,7 +12,6 @@ use quipu_harness::check::Validity;
 use quipu_harness::recorded::{OptionOverrides, Recorded};
 use quipu_harness::report::page::{self, PageData, RunLabels};
 use quipu_harness::report::{results, summary};
-use quipu_harness::text_file;
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
@@ -146,19 +145,20 @@ fn the_verdict_does_not_depend_on_the_encoding() {
         };
 
         let units: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let big_endian: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
         let lines = text.replace('\n', "\r\n");
         let encodings: [(&str, Vec<u8>); 11] = [
             ("no-extension", text.clone().into()),
             ("mark.edn", [b"\xef\xbb\xbf", text.as_bytes()].concat()),
             ("utf-16.edn", [b"\xff\xfe", units.as_slice()].concat()),
+            (
+                "utf-16-be.edn",
+                [b"\xfe\xff", big_endian.as_slice()].concat(),
+            ),
             ("windows.edn", lines.into()),
             (
                 "list.txt",
                 format!("[{}]\n", text.trim().trim_matches(['[', ']'])).into(),
-            ),
-            (
-                "fence.md",
-                format!("My history:\n\n```edn\n{text}```\n").into(),
             ),
             ("packed.gz", gzip(text.as_bytes())),
             ("whole.tar", tar(&[("a/history.edn", &text)])),
@@ -483,29 +483,14 @@ fn unreadable_files_get_a_specific_error() {
             b"{:a 1}\n\xff\xff",
             "line 2 is not text: save the file as UTF-8",
         ),
+        (b"{\0:\0a\0 \x001\0}\0", "line 1 has a zero byte"),
+        (
+            b"0 :invoke :read nil\r0 :ok :read 1\r",
+            "line 1 ends with a carriage return",
+        ),
+        (b"```edn\n{:a 1}\n```\n", "line 1: this is not an event"),
     ] {
         let error = load_error(&dir.write("file", bytes));
         assert!(error.starts_with(expected), "{error}");
     }
-}
-
-/// Names of nodes, settings and saved runs are read like this.
-#[test]
-fn other_text_files_may_have_the_same_encodings() {
-    let dir = TempDir::new("texts");
-    let text = "\u{feff}alpha\r\nbeta\n";
-    for bytes in [text.into(), gzip(text.as_bytes()), tar(&[("nodes", text)])] {
-        assert_eq!(
-            text_file::read(&dir.write("nodes", bytes)).unwrap(),
-            "alpha\r\nbeta\n"
-        );
-    }
-
-    let fenced = dir.write("nodes.md", "The nodes:\n```\nalpha\n```\n");
-    assert_eq!(text_file::read(&fenced).unwrap(), "\n\nalpha\n\n");
-    let several = text_file::read(&dir.zip("nodes.zip", &[("a", ""), ("b", "")]));
-    assert_eq!(
-        several.unwrap_err().to_string(),
-        "it holds 2 files: unpack it, and name one"
-    );
 }

@@ -11,11 +11,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use quipu_harness::check::{Checked, ReadCheckName, Validity};
+use quipu_harness::file_error::FileError;
 use quipu_harness::history::Workload;
 use quipu_harness::recorded::{OptionOverrides, Recorded};
 use quipu_harness::report::results;
 use quipu_harness::report::summary::lines;
-use quipu_harness::text_file::FileError;
 
 fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))

@@ -12,7 +12,6 @@ use std::{env, io};
 
 use clap::Args;
 use quipu_admin::service;
-use quipu_harness::text_file;
 use quipu_server::settings::{Loaded, Sources, load};
 
 use super::connection::reject_url;
@@ -71,7 +70,6 @@ impl ServeCommand {
             flags: self.settings.0,
             variable: &|name| env::var(name).ok(),
             file,
-            read_text: |path| text_file::read(path).map_err(io::Error::other),
         };
         let Loaded {
             mut config,

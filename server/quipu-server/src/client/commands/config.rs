@@ -35,7 +35,6 @@ pub(super) fn get(server: &mut Server, _: &mut Session, patterns: &[&[u8]]) -> R
 
 /// Changes all settings or none.
 pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
-    let legacy_password = server.global.config.legacy_password.clone();
     let originals: Vec<_> = args
         .iter()
         .step_by(2)
@@ -45,11 +44,8 @@ pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resul
     if let Err(error) = change(server, args, &mut before) {
         for (name, old) in before {
             if name == "requirepass" {
-                // `write` cannot undo this. It can refuse to remove a password, and it drops the legacy password:
-                // the one in the file as older releases parsed it, which is accepted too.
-                let config = &mut server.global.config;
-                config.password = Some(old).filter(|old| !old.is_empty());
-                config.legacy_password.clone_from(&legacy_password);
+                // `write` can refuse to remove a password.
+                server.global.config.password = Some(old).filter(|old| !old.is_empty());
                 server.reload_users();
             } else {
                 // The old value was valid, so this does not fail.

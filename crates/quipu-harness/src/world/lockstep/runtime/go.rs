@@ -193,13 +193,10 @@ fn entries(directory: &Path) -> Vec<PathBuf> {
 
 /// True if a Go file belongs to the package `main` and defines `func main`.
 fn is_main(file: &Path) -> bool {
-    let text = fs::read_to_string(file).unwrap_or_default();
+    let text = quipu_text_file::read(file).unwrap_or_default();
     let has = |start: &str| {
-        text.lines().any(|line| {
-            line.trim_start_matches('\u{feff}')
-                .trim_start()
-                .starts_with(start)
-        })
+        text.lines()
+            .any(|line| line.trim_start().starts_with(start))
     };
     has("package main") && (has("func main(") || has("func main ("))
 }
