@@ -55,17 +55,9 @@ impl<D: Disk, C> Host<D, C> {
         self.update_settling(cx);
     }
 
-    /// Removes a batch of expired keys whose TTL no member can extend any more, and takes a step in the search for
-    /// a stuck `UNLINK` of release 0.1.7. Returns true if there may be more.
+    /// Removes a batch of expired keys whose TTL no member can extend any more. Returns true if there may be more.
     pub fn expire(&mut self, cx: HostContext) -> bool {
-        if cx.is_script_paused {
-            return false;
-        }
-
-        if self.site.has_background_work() {
-            self.step(Input::Idle, cx);
-        }
-        self.site.expire(cx.now) || self.site.has_background_work()
+        !cx.is_script_paused && self.site.expire(cx.now)
     }
 
     /// Raises invalidations and keyspace events for the keys that have expired since the previous tick. Each site does

@@ -80,7 +80,7 @@ impl WalRetention {
             needed = peers.needed_by_linked();
         }
         if retained_from(needed) > disk_limit {
-            // A site that lags keeps confirmed frames only for a `FLUSHALL` or an `UNLINK` of 0.1.7 that may be on its way.
+            // A site that lags keeps confirmed frames only for a removal that may be on its way, and would be stuck without them.
             // They must not take the space that it needs to catch up, and a snapshot can deliver that removal too.
             needed = peers.confirmed_by_linked();
         }

@@ -21,8 +21,6 @@ pub enum Input<'a> {
     /// The WAL was synced, or a commit has left work for the leader. It resumes the work of an elected home,
     /// as ticks and received messages also do.
     Poll,
-    /// The runtime has time for a step of long work, which a tick also takes.
-    Idle,
     /// The link to a site has ended.
     Unlinked(NodeName),
     /// The disk can take about this many bytes of the snapshot that is being saved.

@@ -63,8 +63,8 @@ impl CausalBuffer {
             .retain(|author| self.early.contains_key(author));
     }
 
-    /// Returns the *stuck* frame, if there is one: a `FLUSHALL` or an `UNLINK` of 0.1.7 that needs concurrent frames
-    /// which the store no longer keeps in memory. Of several, it returns the same one until that is applied.
+    /// Returns the *stuck* frame, if there is one: a `FLUSHALL` or an `UNLINK` without a list that needs concurrent
+    /// frames which the store no longer keeps in memory. Of several, it returns the same one until that is applied.
     pub(crate) fn stuck(&self) -> Option<&Frame> {
         self.early.get(&self.stuck?)?.values().next()
     }

@@ -6,10 +6,10 @@
 //! - `time.rs`: the site's clock, and its effects on the store. `configured_modes.rs`: the modes of its settings.
 //! - `crash_loop.rs`: a site that starts too often. `admission.rs`: one that was forgotten too long ago.
 //! - `foreign_peers.rs`: listed peers that belong to another cluster.
-//! - `legacy/`: the upgrade from the formats before 9. `legacy/unlink_search.rs`: the frames that a stuck `UNLINK` needs.
+//! - `legacy.rs`: the upgrade from the formats before 9.
 //!
-//! A *flush* is a frame with a `FLUSHALL`. A flush or an `UNLINK` of release 0.1.7 is *stuck* in the causal buffer if it
-//! needs earlier frames that the store no longer keeps in memory.
+//! A *flush* is a frame with a `FLUSHALL`. A flush, or an `UNLINK` without a list of the removed sums, is *stuck* in the
+//! causal buffer if it needs earlier frames that the store no longer keeps in memory.
 
 pub(crate) mod admission;
 mod causal_buffer;
@@ -27,7 +27,7 @@ use std::borrow::Cow;
 use std::ops::RangeBounds;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Frame, FrameError, Rope, Store, Version};
+use quipu_store::{Frame, FrameError, Rope, Store, UnseenWrites, Version};
 use tracing::debug;
 
 use crate::clock::Clock;
@@ -41,14 +41,10 @@ use confirmed::Confirmed;
 use crash_loop::CrashLoop;
 use foreign_peers::ForeignPeers;
 use holdback::Holdback;
-use legacy::unlink_search::UnlinkSearch;
 pub(crate) use on_disk::OnDisk;
 
 /// Minimum time between two requests for a snapshot because of a stuck frame, in milliseconds.
 const STUCK_INTERVAL: u64 = 2000;
-
-/// The number of steps in which the search for a stuck `UNLINK` reads a [chunk](Settings::chunk) of the WAL.
-const SEARCH_STEPS_PER_CHUNK: usize = 8;
 
 /// The error reply for [`Rejection::DiskFull`].
 pub const DISK_FULL: &str = "MISCONF the disk is full except for its reserve, so commands that add data are \
@@ -84,7 +80,6 @@ pub(crate) struct Replica {
     holdback: Holdback,
     crash_loop: Option<CrashLoop>,
     buffer: CausalBuffer,
-    unlink_search: UnlinkSearch,
     uses_shared_log: bool,
     is_read_only: bool,
     /// True while the site may lack changes that it had once reported as on disk.
@@ -121,7 +116,6 @@ impl Replica {
             holdback: Holdback::default(),
             crash_loop: CrashLoop::detect(store),
             buffer,
-            unlink_search: UnlinkSearch::default(),
             uses_shared_log,
             is_read_only,
             is_restored: false,
@@ -205,16 +199,10 @@ impl Replica {
 
     /// Returns true if the site should now request a snapshot from a peer with the version `theirs`, because that peer
     /// has applied the frame that is stuck here. It then returns false for the next [`STUCK_INTERVAL`].
-    pub(crate) fn try_begin_snapshot_request(
-        &mut self,
-        theirs: &Version,
-        store: &Store,
-        now: Now,
-    ) -> bool {
+    pub(crate) fn try_begin_snapshot_request(&mut self, theirs: &Version, now: Now) -> bool {
         let is_helpful = |frame: &Frame| theirs.of(frame.incarnation) >= frame.last;
         let is_due = now.monotonic >= self.next_snapshot_request
-            && self.buffer.stuck().is_some_and(is_helpful)
-            && !self.has_unlink_search(store);
+            && self.buffer.stuck().is_some_and(is_helpful);
         if is_due {
             self.next_snapshot_request = now.monotonic + STUCK_INTERVAL;
         }
@@ -227,12 +215,6 @@ impl Replica {
         if !self.uses_shared_log {
             self.buffer.drop_earlier_frames(theirs.incarnation);
         }
-    }
-
-    /// Returns true if [`Cx::search_for_unlink`] has work.
-    pub(crate) fn has_unlink_search(&self, store: &Store) -> bool {
-        let stuck = self.buffer.stuck();
-        stuck.is_some_and(|frame| self.unlink_search.can_help(frame, store))
     }
 
     /// Records whether the data directory is marked as behind, so that a restart would first catch up with all members.
@@ -426,7 +408,7 @@ impl Cx<'_> {
     }
 
     /// Applies another site's frame, or buffers it until its causal dependencies arrive. Each applied frame is appended
-    /// to the WAL, after this site's own earlier changes. If a flush becomes stuck, this scans the whole WAL to apply
+    /// to the WAL, after this site's own earlier changes. If a frame becomes stuck, this scans the whole WAL to apply
     /// it. An unloaded site drops the frame, as if the network had lost it.
     pub(crate) fn receive_frame(&mut self, frame: Rope) -> Result<(), FrameError> {
         if self.replica.is_unloaded {
@@ -438,7 +420,7 @@ impl Cx<'_> {
         let learned = self.replica.buffer.receive(self.store, frame)?;
         self.append(learned);
         if stuck(&self.replica.buffer) != before {
-            self.apply_stuck_flushes();
+            self.apply_stuck_frames();
         }
         Ok(())
     }
@@ -459,10 +441,10 @@ impl Cx<'_> {
         }
     }
 
-    /// Applies the flushes that recovery has left stuck. Does nothing after the first tick.
-    pub(crate) fn apply_stuck_flushes_at_start(&mut self) {
+    /// Applies the frames that recovery has left stuck. Does nothing after the first tick.
+    pub(crate) fn apply_stuck_frames_at_start(&mut self) {
         if self.replica.next_snapshot_request == MonotonicTime::ZERO {
-            self.apply_stuck_flushes();
+            self.apply_stuck_frames();
             self.replica.next_snapshot_request = self.now.monotonic;
         }
     }
@@ -502,28 +484,18 @@ impl Cx<'_> {
         self.replica.rejection = Some(Rejection::Loading);
     }
 
-    /// Applies the stuck flushes, which must reapply frames that the store no longer keeps in memory. The WAL still
-    /// has those frames, because the author of the flush lacked them.
-    pub(crate) fn apply_stuck_flushes(&mut self) {
+    /// Applies the stuck frames, each after a blocking scan of the WAL. That still has the concurrent frames which the
+    /// store no longer keeps in memory, because the author of the stuck frame lacked them.
+    pub(crate) fn apply_stuck_frames(&mut self) {
         if self.replica.buffer.stuck().is_some() {
             self.commit();
         }
-        // Applying a flush can unblock a later flush, which may be stuck too.
-        while let Some(flush) = self.replica.buffer.stuck() {
-            if self.store.begin_unlink_search(flush).is_some() {
-                return;
-            }
-
-            let is_unseen = self.store.unseen_by_flush(&flush.bytes);
-            let mut unseen = Vec::new();
-            wal::scan(self.wal, WalOffset::ZERO, |frame| {
-                if is_unseen(frame) {
-                    unseen.push(frame.clone());
-                }
-            });
-            drop(is_unseen);
-
-            let learned = self.replica.buffer.apply_stuck(self.store, unseen);
+        // Applying a frame can unblock a later one, which may be stuck too.
+        while let Some(stuck) = self.replica.buffer.stuck().cloned() {
+            let learned = match self.store.begin_unlink_search(&stuck) {
+                Some(search) => self.apply_stuck_unlink(&stuck, search),
+                None => self.apply_stuck_flush(&stuck),
+            };
             if learned.is_empty() {
                 return;
             }
@@ -531,22 +503,29 @@ impl Cx<'_> {
         }
     }
 
-    /// Takes one step in the search for a stuck `UNLINK`, and applies it after the last. `seen_by` returns the position
-    /// before which a site had all frames when it wrote the changes that this one lacks.
-    pub(crate) fn search_for_unlink(&mut self, seen_by: impl Fn(NodeName) -> WalOffset) {
-        let Some(frame) = self.replica.buffer.stuck().cloned() else {
-            return self.replica.unlink_search.cancel();
-        };
+    /// Returns the frames for the WAL, or nothing if the flush stays stuck.
+    fn apply_stuck_flush(&mut self, flush: &Frame) -> Vec<Frame> {
+        let is_unseen = self.store.unseen_by_flush(&flush.bytes);
+        let mut unseen = Vec::new();
+        wal::scan(self.wal, WalOffset::ZERO, |frame| {
+            if is_unseen(frame) {
+                unseen.push(frame.clone());
+            }
+        });
+        drop(is_unseen);
 
-        self.commit();
-        let from = seen_by(frame.incarnation.node);
-        let size = self.replica.settings.chunk.div_ceil(SEARCH_STEPS_PER_CHUNK) as u64;
-        let search = &mut self.replica.unlink_search;
-        if let Some(completed) = search.step(&frame, from, size, self.wal, self.store) {
-            let learned = self.replica.buffer.replace_stuck(self.store, completed);
-            self.append(learned);
-            self.apply_stuck_flushes();
-        }
+        self.replica.buffer.apply_stuck(self.store, unseen)
+    }
+
+    /// Returns the frames for the WAL, or nothing if the `UNLINK` stays stuck.
+    fn apply_stuck_unlink(&mut self, unlink: &Frame, mut search: UnseenWrites) -> Vec<Frame> {
+        wal::scan(self.wal, WalOffset::ZERO, |frame| {
+            search.add(frame, self.store);
+        });
+        let Some(completed) = self.store.end_unlink_search(unlink, search) else {
+            return Vec::new();
+        };
+        self.replica.buffer.replace_stuck(self.store, completed)
     }
 
     fn append(&mut self, frames: Vec<Frame>) {
@@ -564,7 +543,91 @@ impl Cx<'_> {
 
 #[cfg(test)]
 mod tests {
+    use quipu_store::{Frame, Reply};
+
+    use crate::Message;
     use crate::testing::{TestSite, store, write};
+    use crate::wal::Wal;
+
+    /// So many fields that a removal has a change of its own for their sums.
+    const FIELDS: usize = 1024;
+
+    /// Lets two linked sites catch up with each other. Returns true if the second has asked for a snapshot.
+    fn exchange([paris, tokyo]: &mut [TestSite; 2]) -> bool {
+        let is_request = |it: &Vec<u8>| matches!(Message::decode(it), Some(Message::Stuck));
+        let mut has_asked = false;
+        for _ in 0..5 {
+            paris.tick_towards(tokyo);
+            has_asked |= tokyo.tick_towards(paris).iter().any(is_request);
+        }
+        has_asked
+    }
+
+    /// Turns the frame that removes tokyo's sums from the key `k` into one without a list of them.
+    ///
+    /// The two kinds of changes are neighbours with the same encoding. A store ignores the sums of an unknown site.
+    fn without_list(frame: &Frame) -> Frame {
+        let mut bytes = frame.bytes.to_vec();
+        let key = bytes
+            .windows(9)
+            .position(|it| it.starts_with(b"\x01k") && it.ends_with(b"\x05tokyo"))
+            .expect("the frame lists the sums");
+
+        bytes[key - 1] += 1;
+        for at in key..bytes.len() {
+            if bytes[at..].starts_with(b"tokyo") {
+                bytes[at] = b'x';
+            }
+        }
+        Frame::from_bytes(bytes).unwrap()
+    }
+
+    /// Returns two sites of which the first has unlinked `k` without a list. The second has a concurrent increment,
+    /// which it keeps only in its WAL.
+    fn with_unsent_unlink() -> [TestSite; 2] {
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(TestSite::new);
+        paris.connect(&mut tokyo);
+        for field in 0..FIELDS {
+            tokyo.call(&format!("HINCRBY k {field} 1000"));
+        }
+        let mut sites = [paris, tokyo];
+        exchange(&mut sites);
+
+        let [mut paris, mut tokyo] = sites;
+        assert_eq!(paris.call("UNLINK k"), Reply::Integer(1));
+        paris.cx().commit();
+        let (removal, _) = paris.wal.memory.frames.last_mut().unwrap();
+        *removal = without_list(removal);
+
+        tokyo.store.recent.set_max_bytes(0);
+        for line in ["HINCRBY k 7 1"].into_iter().chain(["INCR n"; 200]) {
+            tokyo.call(line);
+            tokyo.cx().commit();
+        }
+        [paris, tokyo]
+    }
+
+    #[test]
+    fn an_unlink_without_a_list_is_applied_with_the_wal() {
+        let mut sites = with_unsent_unlink();
+        assert!(!exchange(&mut sites));
+        for site in &mut sites {
+            assert_eq!(site.call("HGET k 7"), Reply::Bulk(b"1".into()));
+            assert_eq!(site.call("HLEN k"), Reply::Integer(1));
+        }
+    }
+
+    #[test]
+    fn a_site_asks_for_a_snapshot_if_its_wal_lacks_the_increment_that_an_unlink_needs() {
+        let [mut paris, mut tokyo] = with_unsent_unlink();
+        let end = tokyo.wal.end();
+        tokyo.wal.memory.frames.clear();
+        tokyo.wal.memory.begin = end;
+
+        paris.tick_towards(&mut tokyo);
+        assert!(tokyo.send("paris", 0).contains(&Message::Stuck.encode()));
+        assert_eq!(tokyo.call("HGET k 7"), Reply::Bulk(b"1001".into()));
+    }
 
     #[test]
     fn several_flushes_in_a_row_are_applied_with_the_wal() {

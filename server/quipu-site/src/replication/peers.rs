@@ -384,11 +384,6 @@ impl Peers {
         needed.min().unwrap_or(WalOffset::MAX)
     }
 
-    /// Returns the first WAL position that a site may still need, as of the latest update.
-    pub(crate) fn needed_by(&self, name: NodeName) -> WalOffset {
-        self.get(name).map_or(WalOffset::ZERO, Peer::needed_offset)
-    }
-
     /// Returns the WAL position before which all linked sites have every frame.
     pub(crate) fn confirmed_by_linked(&self) -> WalOffset {
         let confirmed = self.linked().map(|(_, peer)| peer.confirmed_offset());

@@ -262,7 +262,7 @@ impl Site {
         if may_request_snapshot
             && cx
                 .replica
-                .try_begin_snapshot_request(peer.reported(), cx.store, cx.now)
+                .try_begin_snapshot_request(peer.reported(), cx.now)
         {
             cx.send(name, &Message::Stuck);
         }

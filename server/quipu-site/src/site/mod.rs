@@ -218,10 +218,6 @@ impl Site {
             Input::Tick if cx.replica.is_witness() => self.tick_witness(io),
             Input::Tick => self.tick(io),
             Input::Poll => self.poll(io),
-            Input::Idle => {
-                cx.search_for_unlink(|site| self.peers.needed_by(site));
-                self.serve_requests(io);
-            }
             Input::SnapshotWritable(size) => self.snapshots.save_chunk(size, &mut self.peers, cx),
             Input::SnapshotSaved(position, size) => self.snapshots.on_saved(position, size),
             Input::Full(is_full) => self.replica.set_full(is_full),
@@ -268,11 +264,6 @@ impl Site {
     #[inline]
     pub(crate) fn needs_poll(&self) -> bool {
         self.election.needs_poll(&self.homes, &self.store)
-    }
-
-    /// Returns true if the host should step [`Input::Idle`] before the next tick.
-    pub(crate) fn has_background_work(&self) -> bool {
-        self.replica.has_unlink_search(&self.store)
     }
 
     /// Removes a batch of expired keys whose TTL no member can extend any more. Returns true if there may be more. Each
@@ -585,8 +576,7 @@ impl Site {
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         cx.advance_on_disk();
         self.peers.update_durable(cx.store, cx.replica);
-        cx.apply_stuck_flushes_at_start();
-        cx.search_for_unlink(|site| self.peers.needed_by(site));
+        cx.apply_stuck_frames_at_start();
         self.snapshots.save_if_due(&mut self.peers, cx);
 
         let others = members::others(cx.store);

@@ -63,7 +63,7 @@ impl Snapshots {
                 let mut own = Staged::new(store);
                 own.replay_wal(cx);
                 own.replace_store(self.replaced.clone().unwrap_or_default(), cx);
-                cx.apply_stuck_flushes();
+                cx.apply_stuck_frames();
                 self.awaited = None;
                 self.reloaded = Some(incarnation);
             }

@@ -1,18 +1,11 @@
 //! A cluster's records from the formats before 9, which this program only reads.
 //!
-//! A site that starts on such data writes the newest format at once. The other members may still run an older release
-//! for a while: they keep no tombstones, and do not sign their messages in a shared log. So the site records the older
-//! format in the reserved key. The record ends when some site is linked to all members, which proves their releases.
+//! These formats have no tombstones, and their messages in a shared log are not signed. A site that starts on such data
+//! writes a newer format at once, but the other members may not have started yet. So the site records the older format
+//! in the reserved key. The record ends when some site is linked to all members, which proves that they have left it.
 //!
 //! A site that is forgotten before then is *forgotten early*. A merge with its snapshot would not be exact, so
 //! `maintenance/retention.rs` keeps the WAL for it.
-//!
-//! Earlier releases ignore the record. Their files need no reader of their own: see `data_dir/manifest.rs` and
-//! `data_dir/snapshot_end.rs` for what they lack.
-//!
-//! `legacy/unlink_search.rs` completes the removals for which release 0.1.7 has listed no sums.
-
-pub(super) mod unlink_search;
 
 use quipu_crdt::NodeName;
 use quipu_store::Store;
@@ -25,7 +18,7 @@ const OLDER_FORMAT: &[u8] = b"\0older format";
 /// The beginning of the field for a site that was forgotten early. Its name follows.
 const FORGOTTEN_EARLY: &[u8] = b"\0forgotten early:";
 
-/// The first format whose releases merge snapshots.
+/// The first format whose snapshots can be merged.
 const MERGES: u8 = 6;
 
 /// Returns the format before 9 that some member may still write.
@@ -54,7 +47,7 @@ pub(crate) fn end_upgrade(store: &mut Store) {
 pub(crate) fn record_if_forgotten_early(store: &mut Store, name: NodeName) {
     if older_format(store) >= Some(MERGES) {
         store.write_reserved(&[FORGOTTEN_EARLY, name.as_str().as_bytes()].concat(), b"1");
-        // The earlier releases have left such a site without a standing, and its expulsion relies on that.
+        // These formats store no standing for a forgotten site, and its expulsion relies on that.
         store.set_standing(name, None);
     }
 }
