@@ -77,10 +77,10 @@ pub(crate) fn expect_refused_legacy_handshake(server: &Site) {
     let mut rest = Vec::new();
     stream.read_to_end(&mut rest).unwrap();
 
-    assert!(String::from_utf8_lossy(&rest).contains("cairo runs a release before 0.1.7"));
+    assert!(String::from_utf8_lossy(&rest).contains("cairo runs a release before 0.1.8"));
     server
         .process
-        .until_logged("refused, because it runs a release before 0.1.7");
+        .until_logged("refused, because it runs a release before 0.1.8");
 }
 
 #[test]

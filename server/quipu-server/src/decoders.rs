@@ -260,11 +260,11 @@ impl FuzzSite {
             | Message::Stuck
             | Message::Inquiry(_)
             | Message::InquiryAnswer(_)
-            | Message::Format(_)
             | Message::Clock(_)
             | Message::Diverged(_)
             | Message::EscrowRequest { .. }
             | Message::EscrowGrant { .. }
+            | Message::RetiredFormat
             | Message::RetiredHeartbeat
             | Message::RetiredSubscribers
             | Message::SyncRequest(_)

@@ -3,10 +3,10 @@
 //! A feature of a format after [`OLDEST_WRITTEN`] has a constant here, and is used only once the store has that format.
 //! `store/legacy/` describes the formats that are only read.
 //!
-//! Sites report their formats over links, and not in the replicated member list, because an earlier release would
-//! mistake such an entry for a site.
+//! Sites report their formats over links, and not in the replicated member list, because a site may be downgraded while
+//! it is unlinked.
 //!
-//! A restore as a new cluster writes its time into the reserved key, in any format. Earlier releases ignore that field.
+//! A restore as a new cluster writes its time into the reserved key, in any format.
 //!
 //! An expiry time with its highest bit set belongs to a Redis that is being replicated.
 
@@ -16,14 +16,11 @@
 /// kinds of changes at the end of `Change`. The encoding does not describe itself, so existing kinds never
 /// change. A store writes them only once [`Store::upgrade_format`](crate::Store::upgrade_format) allows it.
 ///
-/// Format 10 is released. Format 11 takes all changes to stored or sent data until the next release.
-pub const FORMAT: u8 = 11;
-
-/// The first format whose sites report what they have on disk.
-pub const DISK_REPORTS: u8 = 11;
+/// Format 11 is released. Format 12 takes all changes to stored or sent data until the next release.
+pub const FORMAT: u8 = 12;
 
 /// The oldest format that this program reads.
 pub const OLDEST: u8 = 4;
 
 /// The oldest format that this program writes: that of the previous release. A peer must be able to read it.
-pub const OLDEST_WRITTEN: u8 = 10;
+pub const OLDEST_WRITTEN: u8 = 11;

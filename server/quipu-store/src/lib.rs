@@ -123,7 +123,7 @@ pub use dispatch::{
 };
 pub use dispatch::{category, count_commands, flag, key_spec, write_help};
 pub use execute::{execute, reject_unknown, run};
-pub use format::{DISK_REPORTS, FORMAT, OLDEST, OLDEST_WRITTEN};
+pub use format::{FORMAT, OLDEST, OLDEST_WRITTEN};
 pub use frame::{Frame, FrameError, affects, keys_of, results_of};
 pub use keyspace::{Keyspace, PREFETCHED};
 pub use mode::{Mode, UnknownMode, prefix_of, prefix_warning};

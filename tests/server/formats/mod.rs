@@ -140,7 +140,7 @@ fn check_link(set: &Path) {
     if format.is_some_and(|format| format < OLDEST_WRITTEN) {
         replay_hello(&paris, &accepted);
         site.process
-            .until_logged("upgrade all sites to 0.1.7 first, or stop all sites");
+            .until_logged("upgrade all sites to 0.1.8 first, or stop all sites");
         return;
     }
     let _paris = replay_accepted(&paris, &accepted);

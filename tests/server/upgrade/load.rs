@@ -162,7 +162,7 @@ fn check_stock(sites: &[Site], units: u64) {
 }
 
 /// Returns the first number of a reply, or 0 for null. Panics at an error.
-pub(super) fn number(reply: &str) -> u64 {
+fn number(reply: &str) -> u64 {
     let first = reply.split(' ').next().unwrap_or_default();
     match first.trim_matches(['*', '[', ':', '"']) {
         "$-1" => 0,

@@ -4,7 +4,6 @@ mod authentication;
 mod load;
 mod older_format;
 mod strong_reads;
-mod unlinks;
 
 use std::ffi::OsString;
 

@@ -12,7 +12,7 @@ use crate::ci::rust_tests::{self, ignored};
 use crate::command::{cargo, compiled_files, run, run_quietly};
 use crate::{dirs, tools, tree};
 
-const LATEST: &str = "6c7f826";
+const LATEST: &str = "7e23685";
 
 /// Step `upgrade`: runs the upgrade tests from the [`LATEST`] release.
 pub(crate) fn check_upgrades(root: &Path) -> Result<()> {

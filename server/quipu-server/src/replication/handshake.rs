@@ -144,7 +144,7 @@ async fn refuse_release(
     shard
         .get()?
         .logger
-        .log_link_state(STRANGER, "refused, because it runs a release before 0.1.7");
+        .log_link_state(STRANGER, "refused, because it runs a release before 0.1.8");
     with_timeout(send_problem(&mut reader, &mut writer, reason)).await?;
     Err(ErrorKind::PermissionDenied.into())
 }

@@ -21,7 +21,7 @@ use crate::protocol::MonotonicTime;
 /// A message on a link. Add new variants at the end, because a variant is encoded by its index.
 #[derive(Serialize, Deserialize)]
 pub enum Message<'a> {
-    /// The index of the heartbeat before format 8. No peer sends it.
+    /// An unused index. No peer sends it.
     RetiredHeartbeat,
     /// A frame of the WAL.
     Frame(&'a Bytes),
@@ -66,7 +66,7 @@ pub enum Message<'a> {
         /// The requests by number. One without commands cancels an earlier one with its number.
         requests: Vec<(u64, Cow<'a, Task>)>,
     },
-    /// The index of the subscriber counts of format 5. No peer sends them.
+    /// An unused index. No peer sends it.
     RetiredSubscribers,
     /// The sender lacks units of a bounded counter for its clients.
     EscrowRequest {
@@ -161,9 +161,9 @@ pub enum Message<'a> {
     Inquiry(Inquiry),
     /// The answer to each [`Message::Inquiry`].
     InquiryAnswer(InquiryAnswer),
-    /// The format that the sender writes. Only release 0.1.6 has sent it, to its witnesses.
-    Format(u8),
-    /// The changes that the sender has on disk. Since format 11.
+    /// An unused index. No peer sends it.
+    RetiredFormat,
+    /// The changes that the sender has on disk.
     OnDisk(DiskReport),
 }
 
@@ -316,9 +316,9 @@ pub struct Hello {
     pub challenge: u128,
     /// The answer to the other end's challenge, if there was one.
     pub proof: ByteBuf,
-    /// The oldest and the newest format that the site can read. They are encoded after the fields above. The first
-    /// release with links (format 4) ignores them, and sends none.
-    #[serde(skip, default = "first_release")]
+    /// The oldest and the newest format that the site can read. They are encoded after the fields above. A hello
+    /// without them has zeros, and is [refused](Self::check_release).
+    #[serde(skip)]
     pub formats: (u8, u8),
     /// The site's [directory id](crate::data_dir::identify). It is encoded after the formats.
     #[serde(skip)]
@@ -330,14 +330,9 @@ pub struct Hello {
     /// The site's role in elections. It is encoded after the checksum, and omitted if it is the default and no name follows.
     #[serde(skip)]
     pub role: Role,
-    /// The site's whole name, if `site` is only its hash. It is encoded last. Releases before 0.1.8 ignore it, and send none.
+    /// The site's whole name, if `site` is only its hash. It is encoded last.
     #[serde(skip)]
     pub long_name: Option<String>,
-}
-
-/// Returns the formats of a peer that sends none: only format 4.
-const fn first_release() -> (u8, u8) {
-    (Hello::BEGIN, Hello::BEGIN)
 }
 
 impl Hello {
@@ -353,8 +348,8 @@ impl Hello {
             return Ok(());
         }
         Err(Reason::for_both(format!(
-            "{} runs a release before 0.1.7, which cannot link to the newer release of {me}: upgrade all sites to \
-             0.1.7 first, or stop all sites and then start them with the newer release",
+            "{} runs a release before 0.1.8, which cannot link to the newer release of {me}: upgrade all sites to \
+             0.1.8 first, or stop all sites and then start them with the newer release",
             self.site.escape_debug()
         )))
     }
@@ -441,7 +436,7 @@ mod tests {
 
     #[test]
     fn a_site_or_a_witness_of_an_older_release_is_refused_with_both_ways_to_upgrade() {
-        for (role, newest) in [(Role::Voter, 4), (Role::Voter, 9), (Role::Witness, 9)] {
+        for (role, newest) in [(Role::Voter, 4), (Role::Voter, 10), (Role::Witness, 10)] {
             // The cluster still writes the format of the previous release.
             let store = Store::new(ReplicaId::new("paris".into(), 1), 7);
             let settings = Settings {
@@ -456,7 +451,7 @@ mod tests {
             };
             let reason = paris.link(&hello).unwrap_err().text;
             assert!(
-                reason.contains("to 0.1.7 first") && reason.contains("stop all sites"),
+                reason.contains("to 0.1.8 first") && reason.contains("stop all sites"),
                 "{reason}"
             );
 
@@ -580,22 +575,19 @@ mod tests {
     }
 
     #[test]
-    fn the_formats_are_encoded_after_the_fields_of_the_first_release() {
+    fn a_hello_without_formats_is_decoded_so_that_its_refusal_has_a_reason() {
         let hello = Hello {
-            formats: (4, 9),
             directory: 7,
             ..TestSite::new("paris").hello(2, Vec::new())
         };
         let bytes = hello.encode();
-        assert_eq!(Hello::decode(&bytes), Ok(hello.clone()));
-        let old = Hello::decode(&bytes[..bytes.len() - 10]);
-        assert_eq!(
-            old,
-            Ok(Hello {
-                formats: (4, 4),
-                directory: 0,
-                ..hello
-            })
+        assert_eq!(Hello::decode(&bytes), Ok(hello));
+
+        let short = Hello::decode(&bytes[..bytes.len() - 10]).unwrap();
+        let reason = short.check_release("tokyo".into()).unwrap_err().text;
+        assert!(
+            reason.starts_with("paris runs a release before"),
+            "{reason}"
         );
     }
 }

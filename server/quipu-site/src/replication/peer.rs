@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{Lattice, NodeName, ReplicaId};
-use quipu_store::{DISK_REPORTS, Frame, Store, Version};
+use quipu_store::{Frame, Store, Version};
 
 use super::disk_reports::DiskReports;
 use super::heartbeats::{Heartbeat, Heartbeats};
@@ -334,9 +334,7 @@ impl Peer {
                 awaits_confirmation: self.confirmed < awaited,
             };
             heartbeats.send(name, status, self.status.awaits_confirmation, cx);
-            if self.newest_format >= DISK_REPORTS {
-                self.disk_reports.send(name, cx);
-            }
+            self.disk_reports.send(name, cx);
         }
     }
 
@@ -346,16 +344,12 @@ impl Peer {
 
     /// Returns true unless the site may be a restored one that has not caught up itself.
     pub(crate) fn is_up_to_date(&self) -> bool {
-        self.newest_format < DISK_REPORTS || self.disk_reports.is_up_to_date(self.incarnation)
+        self.disk_reports.is_up_to_date(self.incarnation)
     }
 
-    /// Returns the changes that the site has on disk. A site of release 0.1.7 reports none, so its heartbeats count.
+    /// Returns the changes that the site has on disk.
     fn on_disk(&mut self, store: &Store) -> Version {
-        if self.newest_format >= DISK_REPORTS {
-            self.disk_reports.version_of(self.incarnation, store)
-        } else {
-            self.reported().clone()
-        }
+        self.disk_reports.version_of(self.incarnation, store)
     }
 
     /// Recomputes the changes that both sites have on disk. `own` are those of this site.

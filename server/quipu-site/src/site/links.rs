@@ -415,7 +415,7 @@ impl Site {
             | Message::SnapshotEnd(_)
             | Message::RetiredHeartbeat
             | Message::RetiredSubscribers
-            | Message::Format(_) => return Err(Reason::corrupt(())),
+            | Message::RetiredFormat => return Err(Reason::corrupt(())),
             Message::SnapshotPart(part) => snapshots.receive_part(name, part, peers, cx)?,
             Message::Transfer(id, TransferStatus::Cancelled) => {
                 snapshots.cancel(name, id, peers, cx);

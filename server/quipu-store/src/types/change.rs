@@ -13,7 +13,7 @@ use super::raft_group::RaftGroup;
 use super::{AnyChange, Few, Kind};
 use crate::causal::{Dot, History, Incarnation, NEVER};
 use crate::database::RESERVED;
-use crate::format::OLDEST;
+use crate::format::OLDEST_WRITTEN;
 use crate::mode::Mode;
 use crate::number::Number;
 use crate::types::string::Digit;
@@ -357,51 +357,13 @@ impl<'a> Target<'a> {
 }
 
 impl Change<'_> {
-    /// The first format that has this kind of change.
+    /// The oldest format in which a store may write this change. A kind that a later format adds needs a case here.
+    #[expect(
+        clippy::unused_self,
+        reason = "the newest format adds no kind of change yet"
+    )]
     pub(crate) const fn format(&self) -> u8 {
-        match self {
-            Self::Field { .. } | Self::Edit { .. } | Self::Sale { .. } | Self::Watched { .. } => 7,
-            Self::ClearMaps { .. }
-            | Self::UnlinkMaps { .. }
-            | Self::Backdate { .. }
-            | Self::Part {
-                change:
-                    AnyChange::SortedSet(
-                        super::zset::ScoreChange::Backdate { .. }
-                        | super::zset::ScoreChange::Write {
-                            rule: super::string::Rule::GreaterAbsolute,
-                            ..
-                        },
-                    )
-                    | AnyChange::Runs(super::transaction::RunChange::CheckedCount { .. }),
-                ..
-            } => 10,
-            Self::Part {
-                change: AnyChange::Runs(_) | AnyChange::Hll(_),
-                ..
-            } => 9,
-            Self::Series { .. }
-            | Self::Mode { .. }
-            | Self::Event { .. }
-            | Self::UntimedExpiry { .. }
-            | Self::WriteFields { .. }
-            | Self::Retain { .. }
-            | Self::RaftGroup(_)
-            | Self::Part {
-                change: AnyChange::State(_),
-                ..
-            } => 6,
-            Self::Part { .. }
-            | Self::Patch { .. }
-            | Self::Value { .. }
-            | Self::Expiry { .. }
-            | Self::Free { .. }
-            | Self::Flush
-            | Self::Home { .. }
-            | Self::Result { .. }
-            | Self::Bit { .. } => 5,
-            _ => OLDEST,
-        }
+        OLDEST_WRITTEN
     }
 
     /// Returns true if the change can add a value. Removals and expiries add none.

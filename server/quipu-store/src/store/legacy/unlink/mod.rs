@@ -43,12 +43,7 @@ pub struct UnseenWrites {
 }
 
 impl UnseenWrites {
-    /// Returns true if a frame is the next one of its author that the search needs.
-    pub fn needs(&self, frame: &Frame, store: &Store) -> bool {
-        self.author_of_next(frame, &store.history).is_some()
-    }
-
-    /// Reads a frame that the store has applied, if the search [needs](Self::needs) it.
+    /// Reads a frame that the store has applied. Ignores it unless it is the next unseen one of its author.
     pub fn add(&mut self, frame: &Frame, store: &Store) {
         let Some(author) = self.author_of_next(frame, &store.history) else {
             return;
