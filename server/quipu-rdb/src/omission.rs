@@ -11,7 +11,7 @@ use crate::write::put_database;
 /// The name of the field of a note.
 pub(crate) const FIELD: &[u8] = b"%quipu-omits";
 
-/// The field in the header which says that the file has a note for each omission. Exports of 0.1.4 lack it.
+/// The field in the header which says that the file has a note for each omission. An export may lack it.
 pub(crate) const HAS_NOTES: &str = "quipu-notes";
 
 /// One kind of state that an exported file lacks.

@@ -98,7 +98,7 @@ pub struct Reader<R> {
     version: u32,
     precedes_commands: bool,
     stream_database: u64,
-    /// The number of auxiliary fields so far, and how many of them an export of 0.1.4 has too.
+    /// The number of auxiliary fields so far, and how many of them an export without notes has too.
     aux_fields: (usize, usize),
     /// The database, key and expiry of the value that is being read or comes next.
     next: Piece,
@@ -148,7 +148,7 @@ impl<R: Read> Reader<R> {
         self.stream_database
     }
 
-    /// True if the file is an export of a release that did not note its omissions. This is valid at the end of the file.
+    /// True if the file is an export of Quipu that does not note its omissions. This is valid at the end of the file.
     pub fn is_export_without_notes(&self) -> bool {
         self.aux_fields == (2, 2)
     }

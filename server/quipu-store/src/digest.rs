@@ -53,7 +53,7 @@ pub fn digest(store: &mut Store, name: &[u8]) -> [u8; 20] {
         digest.update(&bytes);
     }
 
-    // A key without a CRDT state adds nothing here, and so keeps the digest that older releases compute.
+    // A key without a CRDT state adds nothing here.
     let mut replies = Replies::default();
     execute(
         store,

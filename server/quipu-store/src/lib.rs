@@ -61,7 +61,7 @@
 //! - `types/`: the state of each data type, and its changes. `frame/`: the encoding of changes.
 //! - `keyspace/`: all keys, and what changes do to them.
 //! - `store/`: [`Store`], which creates and applies changes. Three of its parts are kept with their features:
-//!   `draft/state/`, `script/state/` and `replay/state.rs`. `store/legacy/` reads the formats of earlier releases.
+//!   `draft/state/`, `script/state/` and `replay/state.rs`. `store/legacy/` reads the formats that are no longer written.
 //! - `revisions.rs`: users and function libraries, which all ranges of a server share.
 //! - `commands/`: the functions of each type's commands. `commands/generic/`: those for any type.
 //! - `dispatch/`: the table of commands. `blocking.rs`: blocked clients. `script/`: scripts in Lua.

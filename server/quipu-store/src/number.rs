@@ -63,7 +63,7 @@ enum EncodedNumber {
     Whole(i64),
     /// A number of units.
     Exact(i128),
-    /// Any other number of units, as signed little-endian bytes. Since format 5.
+    /// Any other number of units, as signed little-endian bytes.
     Wide(ByteBuf),
 }
 

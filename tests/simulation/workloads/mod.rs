@@ -85,7 +85,6 @@ impl Cluster {
                     ensure(has_home, || "no leader is elected".to_owned())
                 })?;
             }
-            Workload::Expiry => self.prepare_expiry()?,
             Workload::Homes => self.configure("XGROUP CREATE xs g 0 MKSTREAM")?,
             Workload::Strong
             | Workload::StrongStocks

@@ -1,4 +1,4 @@
-//! Raft's records in the WAL. Since format 6.
+//! Raft's records in the WAL.
 
 use quipu_crdt::ReplicaId;
 use quipu_store::{FrameError, Position, Rope, Term, Voter};

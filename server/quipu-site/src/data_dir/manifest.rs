@@ -144,8 +144,8 @@ impl Manifest {
         missing.map(|segment| file_name("log", *segment))
     }
 
-    /// Returns true if the directory was used after this manifest was written. The release with format 4 deletes
-    /// obsolete files without updating the manifest.
+    /// Returns true if the directory was used after this manifest was written. Its files were then
+    /// written in format 4, which has no manifest and leaves an existing one as it is.
     fn is_outdated(&self, found: &Self, files: &impl Files) -> io::Result<bool> {
         let newest = found.segments.last().copied();
         if found.snapshot != self.snapshot || newest > self.segments.last().copied() {

@@ -1,10 +1,10 @@
 //! Detects a snapshot file that was truncated between two records, which the checksums of the records cannot reveal.
 //!
 //! A snapshot file has a head and at least one chunk. A [`DELIMITER`] precedes the first chunk and follows the last
-//! one. The first delimiter announces the second, because the files of releases up to 0.1.3 have neither.
+//! one. The first delimiter announces the second, because a file in a format before 7 may have neither.
 
 /// The content of the two records that enclose the chunks. It decodes as a chunk without incarnations and keys, which
-/// no store writes, and which earlier releases load without effect. A site can therefore still be downgraded.
+/// no store writes.
 pub(super) const DELIMITER: &[u8] = &[0, 0, 0];
 
 /// The position of a reader in a snapshot file.
@@ -38,22 +38,5 @@ impl Progress {
     /// Returns true if a complete file can end here.
     pub(super) const fn can_end(self) -> bool {
         matches!(self, Self::Closed | Self::Undelimited)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::testing::TestSite;
-
-    /// This is how an earlier release reads a delimiter.
-    #[test]
-    fn a_delimiter_loads_as_a_chunk_without_effect() {
-        let mut paris = TestSite::new("paris");
-        let store = &mut paris.store;
-        let before = (store.version(), store.names());
-
-        store.add_chunk(DELIMITER).unwrap();
-        assert_eq!((store.version(), store.names()), before);
     }
 }

@@ -251,7 +251,7 @@ impl<F: Files> WalWriter<F> {
         self.files.rename(UNFINISHED, &file_name("log", base))?;
         self.files.sync()?;
         if self.tail.segments.last() != Some(&base) {
-            // Truncate the previous file to where the new file begins, or format 4 would read the excess.
+            // The rest of the previous file is in the new one, so it only takes space.
             if let Some(previous) = self.tail.segments.last() {
                 let _ = self
                     .files

@@ -15,7 +15,7 @@ use crate::replica::{Cx, members};
 use crate::replication::Peers;
 use crate::wal;
 
-/// The format with which saved orphans are labelled. It is not the newest, so that a downgraded site can read them.
+/// The label of saved orphans: the first format with their encoding. A downgraded site would refuse the newest format.
 const ENCODING: u8 = 7;
 
 /// Time after a start within which an elected home can still commit earlier requests, in milliseconds.

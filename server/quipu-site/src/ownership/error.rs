@@ -51,8 +51,8 @@ impl Error for LayoutError {}
 /// A failed request to the store of the layout, with its message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LayoutFailure {
-    /// The store has said that this account must not use the layout. Releases up to 0.1.4 needed no such permission,
-    /// so their clusters keep working without it.
+    /// The store has said that this account must not use the layout. Ranges still move, but only the data
+    /// directories record that.
     Denied(String),
     /// Any other failure, including a timeout. A write may have taken effect, or may still do so.
     Unavailable(String),

@@ -40,7 +40,7 @@ pub enum RaftMessage<'a> {
     TimeoutNow(Term),
     /// The leader has its log on disk up to this position. A witness stores the position instead of the entries.
     Witness(Position),
-    /// The sender has reads to answer, and asks for the end of the receiver's log. Since format 10.
+    /// The sender has reads to answer, and asks for the end of the receiver's log.
     ReadRound(u64),
     /// The answer to a [`Self::ReadRound`]. A site that is loading sends none.
     LogEnd {

@@ -5,7 +5,6 @@
 //!
 //! The store changes while its chunks are written, so a snapshot is consistent only with the frames of that time. They
 //! are normally in the shared log. If that is full, they follow the snapshot's end as further parts, its *tail*.
-//! Releases up to 0.1.4 ignore the tail, and wait until the frames are appended.
 
 use quipu_crdt::ReplicaId;
 use quipu_store::{Cursor, Version};

@@ -21,7 +21,7 @@ impl Site {
     /// Returns the database with a number.
     ///
     /// # Errors
-    /// The number is out of range, or some sites run a release that has only database 0.
+    /// The number is out of range.
     #[inline]
     pub fn database(&self, number: usize) -> Result<Database, ErrorReply> {
         self.store.database(number)

@@ -430,8 +430,8 @@ impl Site {
         self.store.format()
     }
 
-    /// Returns true if some member may still run a release before 0.1.6, because no site has been linked to all members
-    /// since the cluster has left an older format.
+    /// Returns true if some member may still be in a format before 9, because no site has been linked to all members
+    /// since the cluster has left it.
     pub fn may_have_older_members(&self) -> bool {
         legacy::older_format(&self.store).is_some()
     }

@@ -7,7 +7,7 @@
 //! knew when it made the change.
 //!
 //! The **baseline** of an incarnation is the version that its first frame had seen. Frames are applied in causal
-//! order, so a version with any change of an incarnation includes its baseline. Since format 8, every store remembers
+//! order, so a version with any change of an incarnation includes its baseline. Every store remembers
 //! the baselines, and messages can omit the entries that they imply.
 
 use std::borrow::Cow;
@@ -134,7 +134,7 @@ pub(crate) struct History {
     /// For each incarnation, its latest change that all later incarnations of its site knew when they started.
     /// `u64::MAX` while there is no later one.
     inherited: Vec<u64>,
-    /// The times of changes since format 5. Snapshots contain them separately.
+    /// The times of changes. Snapshots contain them separately.
     pub(crate) times: Times,
     stable: Stable,
     /// True if a site that this store does not know may have a copy of the content and write to it.

@@ -10,7 +10,7 @@
 //! created, until a rewrite of the whole block replaces it. Values store numbers and times as differences from the
 //! origin, so one entry can change without touching the others. Lookup is a linear scan.
 //!
-//! Since format 8, snapshots contain blocks as they are. This layout and the encodings of the values are therefore a
+//! Snapshots contain blocks as they are. This layout and the encodings of the values are therefore a
 //! stored format.
 //!
 //! A block becomes a hash table beyond 64 entries or 4 kB, or when a field has concurrent values. It rarely converts

@@ -79,7 +79,7 @@ impl CommandSpec {
     }
 
     /// Like [`Self::repetition`], for the further idempotent writes that the option `LOCAL` allows. Without it they make a
-    /// decision, as in the release that introduced ids.
+    /// decision.
     pub(crate) fn local_repetition(&self, args: &[impl AsRef<[u8]>]) -> Option<Repetition> {
         let words = || args.iter().skip(1).map(AsRef::as_ref);
         let increments = || {

@@ -55,7 +55,7 @@ pub(crate) struct Header {
     /// The author's clock in ms since 1970. The author has hidden all keys with an expiry up to this time.
     pub(crate) time: u64,
     /// The author's new causal dependencies: the latest seen change of each other incarnation, listed only
-    /// if it has advanced since the author's previous frame. Since format 8, a first frame omits those that the
+    /// if it has advanced since the author's previous frame. A first frame may omit those that the
     /// [baseline](crate::Store::baseline) of a listed incarnation implies.
     pub(crate) seen: Vec<(ReplicaId, u64)>,
 }
@@ -93,7 +93,7 @@ impl Frame {
     }
 
     /// Creates a frame without changes, which carries a record for the WAL of the site `author`. Stores ignore it.
-    /// It is never sent, because no peer's version can lack a frame without changes. Since format 6.
+    /// It is never sent, because no peer's version can lack a frame without changes.
     pub fn local(author: ReplicaId, record: &Rope) -> Self {
         let header = Header {
             // The site can still be downgraded while its cluster has the previous format.

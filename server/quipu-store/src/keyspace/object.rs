@@ -73,7 +73,7 @@ pub(crate) struct PartsSnapshot<'a> {
     pub(crate) expired: Option<Box<(Cow<'a, Scalar>, Vec<AnySnapshot<'a>>)>>,
     /// The changed bits of the visible string, and of the one that is set aside.
     pub(crate) bits: [Option<Box<Cow<'a, Bits>>>; 2],
-    /// The edits of these two strings, since format 7. A chunk contains them separately.
+    /// The edits of these two strings. A chunk contains them separately.
     #[serde(skip)]
     pub(crate) edits: [Option<Box<Cow<'a, EditLog>>>; 2],
 }

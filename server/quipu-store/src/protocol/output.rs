@@ -331,10 +331,8 @@ reply_parts! {
     Number = number(text: &'a str),
     Streams = streams(streams: usize),
     Stream = stream(),
-    // Format 6.
     Boolean = boolean(value: bool),
     BigNumber = big_number(digits: &'a str),
     Verbatim = verbatim(format: [u8; 3], #[serde(with = "serde_bytes")] bytes: &'a [u8]),
-    // Format 7.
     Element = element(#[serde(with = "serde_bytes")] position: &'a [u8], #[serde(with = "serde_bytes")] bytes: &'a [u8]),
 }

@@ -5,8 +5,7 @@
 //! ```
 //!
 //! Format 4 has only the ids, one flag and the other keys. The remaining sections are omitted if they are empty, so a
-//! chunk needs no format number. A release before format 8 reads the flags as a boolean, and so refuses a chunk with
-//! [packed keys](PackedKey) instead of overlooking them. Format 8 likewise refuses the flag of tombstones.
+//! chunk needs no format number. The flags say whether it has [packed keys](PackedKey) and tombstones.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -36,7 +35,7 @@ const SMALL_KEY: usize = 32;
 /// The content unknown to format 4, each with its index among the unpacked keys.
 type ChunkExtension<'a> = Vec<(usize, PartsSnapshot<'a>)>;
 
-/// The edits of strings, each with its index in the [`ChunkExtension`]. Since format 7.
+/// The edits of strings, each with its index in the [`ChunkExtension`].
 type ChunkEdits<'a> = Vec<(usize, [Option<Box<Cow<'a, EditLog>>>; 2])>;
 
 /// The keys that go into a chunk.

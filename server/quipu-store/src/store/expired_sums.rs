@@ -48,7 +48,7 @@ enum Scope {
 impl Store {
     /// Returns false if no increment at this time can continue an expired sum.
     pub(super) fn may_have_expired_sums(&self, time: u64) -> bool {
-        // The releases with older formats have kept the expired increments, and their clients have read that.
+        // In the formats before 9, the expired increments stay, and clients have read them.
         self.older_format().is_none()
             && !self.draft.is_on()
             && (self.keys.first_expiry() <= time || !self.keys.fields().is_empty())

@@ -1,6 +1,6 @@
 //! The writes to hash fields that can have expiries. Each makes the same decisions as its counterpart for keys.
 //!
-//! A field is *timed* if its expiries follow the rules of keys, as they do since format 7. It is *untimed* if it has
+//! A field is *timed* if its expiries follow the rules of keys. It is *untimed* if it has
 //! an expiry of format 6.
 //!
 //! A write *retains* an expiry by repeating it, so that a concurrent removal does not leave the value without one.
@@ -345,7 +345,7 @@ fn stored_expiry(store: &Store, key: &[u8], field: &[u8]) -> Option<u64> {
     Some(timing(&*field_with_expiry(store, key, field)?)?.until)
 }
 
-/// Returns a field if its expiries follow the same rules as the expiries of keys (since format 7).
+/// Returns a field if its expiries follow the same rules as the expiries of keys.
 fn timed_field<'a>(store: &'a Store, key: &[u8], field: &[u8]) -> Option<Cow<'a, Scalar>> {
     field_with_expiry(store, key, field).filter(|scalar| is_timed(scalar))
 }

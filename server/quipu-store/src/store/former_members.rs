@@ -50,9 +50,9 @@ pub enum Standing {
     Refused,
     /// All members refuse the site.
     Expelled,
-    /// The site is still a member, and has stopped with no changes after this one. Since format 10.
+    /// The site is still a member, and has stopped with no changes after this one.
     Stopped,
-    /// The site was removed at this time, after such a stop. It may return. Since format 10.
+    /// The site was removed at this time, after such a stop. It may return.
     Retired(u64),
 }
 

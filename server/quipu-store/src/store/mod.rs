@@ -14,7 +14,7 @@
 //! - `elected_share.rs`, `parking.rs`: the owners of the units of stocks that belong to no data directory.
 //! - `split.rs`: the keys as a split divides them among ranges.
 //! - `former_members.rs`: the sites that may return. `predecessors.rs`: those whose names are in use again.
-//! - `legacy/`: the data of earlier releases. `invariants.rs`: the check of the whole store.
+//! - `legacy/`: the formats that are only read. `invariants.rs`: the check of the whole store.
 //!
 //! The components:
 //!

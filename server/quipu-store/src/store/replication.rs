@@ -42,9 +42,9 @@ pub enum Receipt {
     Known,
     /// A causal dependency of the frame has not arrived yet. Pass the frame in again later.
     Early,
-    /// The frame has a flush or an `UNLINK` of 0.1.7, which needs frames that its author had not seen and that the store no
-    /// longer keeps. Pass those to [`Store::receive_flush`] or to [a search](Store::begin_unlink_search), or load a
-    /// snapshot from a site that has applied the frame.
+    /// The frame has a flush or an `UNLINK` without a list of sums. It needs frames that its author had not seen, and
+    /// that the store no longer keeps. Pass those to [`Store::receive_flush`] or to
+    /// [a search](Store::begin_unlink_search), or load a snapshot from a site that has applied the frame.
     Forgotten,
 }
 

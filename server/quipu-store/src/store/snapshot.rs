@@ -13,7 +13,7 @@
 //! its change. An entry stays if both stores have it, or if the other store does not know its change. The sum
 //! of a counter grows in place, so its removal also needs a [tombstone](super::tombstones). Those follow the keys.
 //!
-//! A release before format 9 keeps no tombstones, and a key that regains removed increments is then reported as a
+//! Data in a format before 9 has no tombstones, and a key that regains removed increments is then reported as a
 //! race. Sites must agree even in that case, so a merge ends with a change that is in no frame: other sites can only
 //! reach the new version through a snapshot.
 

@@ -87,14 +87,14 @@ pub(crate) fn receive_all(store: &mut Store, frames: &[Frame]) {
     }
 }
 
-/// Returns frames as a release with an older format has written them. Their changes must exist in that format.
+/// Relabels frames with an older format. Their changes must exist in that format.
 pub(crate) fn in_format(format: u8, frames: Vec<Frame>) -> Vec<Frame> {
     let relabel =
         |frame: Frame| Frame::from_bytes([&[format], &frame.bytes[1..]].concat()).unwrap();
     frames.into_iter().map(relabel).collect()
 }
 
-/// Removes a key as the `UNLINK` of release 0.1.7 does, without a list of the sums in its fields and scores.
+/// Removes a key with [`Change::UnlinkMaps`], which does not list the sums in its fields and scores.
 pub(crate) fn unlink_without_list(store: &mut Store, key: &str) {
     let key = key.as_bytes();
     if !store.has(key) {

@@ -66,8 +66,8 @@ pub(crate) enum Change<'a> {
         #[serde(borrow, deserialize_with = "super::small_vec")]
         members: Few<&'a Bytes>,
     },
-    /// Hides the key from `expiry` on, in milliseconds since 1970. `u64::MAX` means never. Format 5 adds
-    /// [`Change::Expiry`], which hides only the values that were written before the expiry.
+    /// Hides the key from `expiry` on, in milliseconds since 1970. `u64::MAX` means never. In contrast,
+    /// [`Change::Expiry`] hides only the values that were written before the expiry.
     Expire { key: &'a Bytes, expiry: u64 },
     /// Adds registers to the author's share of an HLL. Up to format 8.
     Hll {
@@ -83,14 +83,14 @@ pub(crate) enum Change<'a> {
         total: Number,
         seen: SeenSums<'a>,
     },
-    /// Changes the part of one type. All types that were added since format 5 use this variant.
+    /// Changes the part of one type. All types without variants of their own use this one.
     Part {
         key: &'a Bytes,
         #[serde(borrow)]
         change: AnyChange<'a>,
     },
     /// Writes a value that is `base` with `bytes` written at the offset `from`. It replaces
-    /// everything that the author had seen under the key, except the expiry. Since format 5.
+    /// everything that the author had seen under the key, except the expiry.
     Patch {
         key: &'a Bytes,
         base: Base,
@@ -101,7 +101,7 @@ pub(crate) enum Change<'a> {
         #[serde(borrow)]
         seen: SeenSums<'a>,
     },
-    /// Carries the full result of the earlier patch `of`, for sites that could not apply it. Since format 5.
+    /// Carries the full result of the earlier patch `of`, for sites that could not apply it.
     Value {
         key: &'a Bytes,
         of: (ReplicaId, u64),
@@ -130,38 +130,38 @@ pub(crate) enum Change<'a> {
         increments: Vec<FreedIncrements<'a>>,
         keeps: Vec<u64>,
     },
-    /// Removes everything that the author had seen, except the [reserved](crate::RESERVED) key. Since format 5.
+    /// Removes everything that the author had seen, except the [reserved](crate::RESERVED) key.
     Flush,
-    /// Sets the home of the keys with a prefix. Since format 5.
+    /// Sets the home of the keys with a prefix.
     Home { prefix: &'a Bytes, home: Home },
     /// The reply to the request `number` that `incarnation` forwarded to the author, a home. An empty reply means
     /// that the request never runs. `incarnation` already has the results of all its requests with a number below
-    /// `before`. Since format 5.
+    /// `before`.
     Result {
         incarnation: ReplicaId,
         number: u64,
         before: u64,
         reply: &'a Bytes,
     },
-    /// Changes one bit of a string. Since format 5.
+    /// Changes one bit of a string.
     Bit {
         key: &'a Bytes,
         at: u32,
         digit: Digit,
     },
-    /// Begins a series of fencing tokens at the change `from` of the author, `incarnation`. Since format 6.
+    /// Begins a series of fencing tokens at the change `from` of the author, `incarnation`.
     Series {
         incarnation: ReplicaId,
         from: u64,
         token: u64,
     },
-    /// Chooses the consistency mode of the keys with a prefix. Since format 6.
+    /// Chooses the consistency mode of the keys with a prefix.
     Mode {
         prefix: &'a Bytes,
         choice: ModeChoice,
     },
     /// A keyspace event of the author, for subscribers at other sites. It changes nothing. `client` is the
-    /// site that has forwarded the command. Since format 6.
+    /// site that has forwarded the command.
     Event {
         key: &'a Bytes,
         class: char,
@@ -169,7 +169,7 @@ pub(crate) enum Change<'a> {
         client: Option<&'a str>,
     },
     /// Repeats the expiry that the author saw when it wrote to the key in this frame. `since` is as in
-    /// [`Change::Expiry`]. Since format 6.
+    /// [`Change::Expiry`].
     Retain {
         key: &'a Bytes,
         since: u64,
@@ -181,7 +181,7 @@ pub(crate) enum Change<'a> {
         field: &'a Bytes,
         expiry: UntimedExpiry,
     },
-    /// Writes fields of a hash in order, each like a [`Change::Write`] without `seen`. Since format 6.
+    /// Writes fields of a hash in order, each like a [`Change::Write`] without `seen`.
     WriteFields {
         key: &'a Bytes,
         /// The author's wall clock in milliseconds.
@@ -189,17 +189,16 @@ pub(crate) enum Change<'a> {
         #[serde(borrow, deserialize_with = "super::small_vec")]
         fields: Few<(&'a Bytes, &'a Bytes)>,
     },
-    /// Starts the Raft group of an elected home, or records its term and its voters. Since format 6.
+    /// Starts the Raft group of an elected home, or records its term and its voters.
     RaftGroup(RaftGroup),
-    /// Changes the expiries of a hash field, or its value apart from them. Since format 7.
+    /// Changes the expiries of a hash field, or its value apart from them.
     Field {
         key: &'a Bytes,
         field: &'a Bytes,
         #[serde(borrow)]
         change: FieldChange<'a>,
     },
-    /// Edits a string, and replaces nothing. `time` orders it after the edits that the author had seen. Since
-    /// format 7.
+    /// Edits a string, and replaces nothing. `time` orders it after the edits that the author had seen.
     Edit {
         key: &'a Bytes,
         time: u64,
@@ -208,17 +207,17 @@ pub(crate) enum Change<'a> {
     },
     /// Records the id of a sale from a stock, after the sale's decrements. If another site has made the same sale,
     /// the units are refunded to the field `share`. `sale.by` is the negated number of units, and `sale.total` is
-    /// the author's sum in that field, which does not change. Since format 7.
+    /// the author's sum in that field, which does not change.
     Sale {
         key: &'a Bytes,
         share: &'a Bytes,
         sale: IdChange,
     },
     /// Names a key that a transaction in this frame has watched. It changes nothing. A site whose write of the key
-    /// the author had not seen reports a race. Since format 7.
+    /// the author had not seen reports a race.
     Watched { key: &'a Bytes },
     /// Lowers the time of the write `of` to `time`, because it repeats an earlier one. That also applies to the expiry
-    /// which was set with it. Since format 10.
+    /// which was set with it.
     Backdate {
         #[serde(borrow)]
         at: Target<'a>,
@@ -226,7 +225,7 @@ pub(crate) enum Change<'a> {
         time: u64,
     },
     /// Removes the hash and the sorted set of a key, and leaves its expiries. It precedes the removal of a key with many
-    /// counters, which then has none of their sums to list. Since format 10.
+    /// counters, which then has none of their sums to list.
     ClearMaps {
         key: &'a Bytes,
         /// The sums of other incarnations that the author had seen, in pieces.
@@ -234,7 +233,7 @@ pub(crate) enum Change<'a> {
         seen: Vec<(ReplicaId, PackedSums<'a>)>,
     },
     /// Like [`Change::ClearMaps`], but the author lists no sums. A site derives those that it needs from the frames that
-    /// the author had not seen. Only release 0.1.7 has written it, in format 10.
+    /// the author had not seen. Only in format 10.
     UnlinkMaps {
         key: &'a Bytes,
         /// Some of the sums that the author had seen. A site that had to search its WAL for them adds them before it logs

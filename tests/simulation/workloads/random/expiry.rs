@@ -8,11 +8,10 @@
 
 use std::collections::BTreeSet;
 
-use quipu_store::{FORMAT, Reply};
+use quipu_store::Reply;
 
 use super::history::{Change, Operation, had_seen};
 use crate::cluster::Cluster;
-use crate::run::ensure;
 use crate::workloads::Workload;
 
 /// The number of bits of a counter that can be used as values.
@@ -24,21 +23,6 @@ pub(crate) const SKEW: u64 = 4_000;
 pub(crate) const INTERVAL: u64 = 200;
 
 impl Cluster {
-    /// Writes a change in the newest format at each site. The expiry rules of that format then apply after any restart.
-    pub(crate) fn prepare_expiry(&mut self) -> Result<(), String> {
-        self.run_until_goal(|cluster| {
-            let is_new = |at| cluster.site(at).format() == FORMAT;
-            let are_new = (0..3).all(is_new);
-            ensure(are_new, || "the sites keep an older format".to_owned())
-        })?;
-
-        for at in self.machines_where(|at| self.is_writable(at)) {
-            self.call(at, "INCR begin");
-            self.sync(at);
-        }
-        Ok(())
-    }
-
     /// Corrects all clocks, lets the largest skew pass, converges, and records the values that have expired.
     pub(super) fn align_clocks(&mut self) -> Result<(), String> {
         for machine in &mut self.machines {

@@ -226,7 +226,6 @@ impl Cluster {
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
         let is_done = matches!(change, Change::Add(_)) || reply != Reply::Integer(0);
-        // Sites of an old release cannot change single bits.
         if is_done && !matches!(reply, Reply::Error(_)) {
             self.record(site, key, change, seen);
         }
@@ -264,7 +263,7 @@ impl Cluster {
         let seen = self.site(site).inspect().version();
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
-        // Sites of an old release have no sorted sets. `ZADD` of an existing member replies 0, but still writes.
+        // `ZADD` of an existing member replies 0, but still writes.
         let is_write = matches!(change, Change::Write(..));
         if !matches!(reply, Reply::Error(_)) && (is_write || reply != Reply::Integer(0)) {
             self.record(site, key, change, seen);
@@ -362,7 +361,7 @@ impl Cluster {
         let removed = removed
             .filter_map(|value| self.history.position_of(&key, *value))
             .collect();
-        // Nothing happens to a missing element, or at a site of an old release.
+        // Nothing happens to a missing element.
         if before != after {
             self.record(site, key, change.unwrap_or(Change::Take(removed)), seen);
         }

@@ -44,7 +44,7 @@ impl Cluster {
         let reply = self.call(site, &command);
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
 
-        // Only a new id changes the value. Sites of an old release know no ids.
+        // Only a new id changes the value.
         let is_done = match change {
             Change::Once(..) => reply != Reply::Integer(number(&before)),
             Change::Clear(_) => reply != Reply::Integer(0),

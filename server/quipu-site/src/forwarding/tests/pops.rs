@@ -109,7 +109,6 @@ fn a_transaction_that_hands_out_nothing_stays_local() {
         ("LPUSH key a; LTRIM key 0 9", false),
         ("DEL key; RPUSH key a; LRANGE key 0 -1", false),
         ("ZREMRANGEBYSCORE key 0 5; ZCARD key; ZADD key 9 a", false),
-        // Releases up to 0.1.5 have run this at the home too.
         ("ZREMRANGEBYSCORE key 0 5; ZRANGE key 0 -1", true),
     ] {
         let queue: Vec<_> = lines.split("; ").collect();

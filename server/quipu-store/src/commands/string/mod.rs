@@ -1,7 +1,7 @@
 //! `GET`, `SET` and the other string commands.
 //!
 //! A write replaces everything that its author had seen. Of concurrent writes the latest wins, but a decision of the
-//! home wins over plain writes. Since format 7, `APPEND` and `SETRANGE` replace nothing: they are edits, which merge.
+//! home wins over plain writes. `APPEND` and `SETRANGE` replace nothing: they are edits, which merge.
 
 pub(crate) mod bits;
 mod bitwise;

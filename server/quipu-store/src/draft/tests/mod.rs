@@ -44,7 +44,7 @@ fn cluster_with(lines: &str) -> Cluster {
     cluster
 }
 
-/// The draft of 0.1.7 lost such an increment, so the next decisions saw too low a count.
+/// If the draft lost such an increment, the next decisions would see too low a count.
 #[test]
 fn an_open_increment_survives_an_unlink_without_a_list() {
     for (increment, read) in [
@@ -342,7 +342,7 @@ fn a_draft_gets_the_value_of_a_patch_whose_base_it_has_replaced() {
     cluster.heal();
     cluster.task("GETSET k short");
     cluster.tick(100);
-    // Only a site without peers, or a release before format 7, writes patches.
+    // Only a site without peers writes patches.
     write_part(&mut cluster.sites[0], b"k", 2001, b"y");
     cluster.plain(0, "PING");
     let drafted = cluster.task("STRLEN k");

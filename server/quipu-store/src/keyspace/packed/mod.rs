@@ -1,4 +1,4 @@
-//! *Packed* keys: [compact](super::entry) keys as a snapshot has them since format 8.
+//! *Packed* keys: [compact](super::entry) keys as a snapshot has them.
 //!
 //! A packed key is close to its form in memory, so it is written and loaded without becoming an [`Object`]. Numbers are
 //! varints, and bytes follow their length.

@@ -12,7 +12,7 @@ const NAMES: [&[u8]; 8] = [
     b"rate", b"seats", b"name", b"session", b"cart", b"fans", b"top", b"likes",
 ];
 
-/// The snapshot of [`example`] as format 8 introduced it. It must load in every later release.
+/// The snapshot of [`example`] in format 8. It must always load.
 const HEAD: &[u8] = include_bytes!("format-8.head");
 const CHUNK: &[u8] = include_bytes!("format-8.chunk");
 

@@ -1,4 +1,4 @@
-//! Reading the formats 4 to 9, and the changes of format 10 that this program no longer writes.
+//! Reading the formats 4 to 10, which this program does not write.
 //!
 //! Their snapshots and frames stay in data directories, backups and shared logs, and sites still send each other such
 //! frames from their WALs. So an old frame can arrive at any time, even after frames of the newest format.
@@ -11,11 +11,12 @@
 //! | 8 | Baselines, the sparse matrix clock, the number of keys in a head, packed keys |
 //! | 9 | Tombstones, ids of transactions, milestones, additions to HLLs, debts of stocks |
 //! | 10 | Packed sums, checked counts, backdated writes, absolute scores, separate records, orderly stops |
+//! | 11 | Nothing: it adds only a message between sites |
 //!
 //! A later format only appends to [`Change`](crate::types::Change) and to a chunk, so those need no reader of their
 //! own. Old values that follow other rules than new ones are kept with their types:
 //!
-//! - `unlink/`, `types/string/continued.rs`: the removals without a list of sums, which only 0.1.7 has written.
+//! - `unlink/`, `types/string/continued.rs`: the removals without a list of sums, in format 10.
 //! - `types/hll/legacy.rs`: the shares of HLLs, up to format 8.
 //! - `types/string/expiry/untimed.rs`: the expiries of fields in format 6.
 //! - `types/stock/`: shares without a generation, up to format 5.
@@ -45,7 +46,7 @@ pub(crate) const fn has_baselines(format: u8) -> bool {
     format >= 8
 }
 
-/// Returns true if the releases with this format keep tombstones, and sign their messages in a shared log.
+/// Returns true if this format has tombstones, and signed messages in a shared log.
 pub(super) const fn has_tombstones(format: u8) -> bool {
     format >= 9
 }

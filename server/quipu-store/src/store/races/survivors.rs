@@ -4,8 +4,8 @@
 //! updates, to remove them when a concurrent removal arrives. That record is lost on restart. Any string or field that
 //! an earlier incarnation wrote may therefore be an update.
 //!
-//! Since format 6, a [stock](crate::types::stock) has a marker field whose removal voids a concurrent transfer of
-//! units. In an older stock, such a transfer survives.
+//! A [stock](crate::types::stock) has a marker field whose removal voids a concurrent transfer of
+//! units. In a stock without one, such a transfer survives.
 
 use super::{RaceKind, report};
 use crate::causal::{Author, Dot, Incarnation};

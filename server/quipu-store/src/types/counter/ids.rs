@@ -39,7 +39,7 @@ pub(crate) const BYTES_PER_FEW_ID: usize = size_of::<(Digest, Counted)>();
 /// A prefix of the hash of an id, so that an id of any length takes little memory.
 pub(crate) type Digest = [u8; 16];
 
-/// Returns the id that marks a sale as cancelled. Since format 9.
+/// Returns the id that marks a sale as cancelled.
 ///
 /// Beside this mark, an increment by 0 with the sale's own id wins over all concurrent ones, whatever their replica ids.
 pub(crate) fn cancellation_of(sale: Digest) -> Digest {

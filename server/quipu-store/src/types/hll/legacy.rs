@@ -1,7 +1,7 @@
 //! The HLLs of formats 4 to 8, in which each incarnation adds to its own registers, its *share*.
 //!
 //! A removal that has not seen all of a share leaves the whole share. A removed share stays in memory, because its
-//! incarnation may still add to it. These rules must match those of the earlier releases. Shares stop growing when
+//! incarnation may still add to it. These rules are part of those formats. Shares stop growing when
 //! a cluster switches to format 9, and are then [folded](super::fold).
 
 use quipu_crdt::{HyperLogLog, Lattice, wire};

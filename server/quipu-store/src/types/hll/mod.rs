@@ -72,7 +72,7 @@ impl Sketch {
     }
 }
 
-/// A change of an HLL. Since format 9.
+/// A change of an HLL.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum HllChange<'a> {
     /// Raises [`PackedRanks`] registers.

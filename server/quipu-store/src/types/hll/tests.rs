@@ -101,7 +101,7 @@ impl Cluster {
     }
 }
 
-/// Adds elements as a release before format 9 did.
+/// Adds elements to a share, as in the formats before 9.
 pub(crate) fn add_to_share(
     store: &mut Store,
     key: &[u8],
@@ -263,7 +263,7 @@ fn shares_of_earlier_formats_become_one_sketch_with_the_same_elements() {
         add_to_share(&mut cluster.sites[0], b"removed", &["a"], format);
         cluster.log(0);
 
-        // The new release reads the frames of the old one.
+        // The sites restart, and read the frames of that format.
         let frames = cluster.frames();
         cluster.sites = NAMES.map(|name| store_at(name, 2, START)).into();
         cluster

@@ -65,7 +65,7 @@ pub(crate) enum StateChange<'a> {
     /// Joins a delta into the generations that the author had seen.
     Join(#[serde(borrow)] &'a Bytes),
     /// Joins the author's whole state in the same way, to resolve a [dispute]. If it wins, its content replaces
-    /// other content under the same ids. Since format 7.
+    /// other content under the same ids.
     Settle { round: u64, state: &'a Bytes },
 }
 

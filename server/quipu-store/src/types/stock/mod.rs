@@ -8,18 +8,18 @@
 //! A share belongs to a directory and not a name: a copy has the same name, and must not sell the same units.
 //!
 //! `DEL` removes only what its author had seen, so units that are transferred concurrently would survive it
-//! at the receiver. Since format 6, each unit therefore belongs to a *generation*. The first `ADD` writes
+//! at the receiver. Each unit therefore belongs to a *generation*. The first `ADD` writes
 //! its marker, a field such as `@18bcfe5680071c3f09a2d4b6`, and the names of its shares end with that.
 //! Any removal that has seen a unit also removes the marker, which is never written again. Shares without their
 //! marker cannot be sold.
 //!
-//! Two sites can each take units for a sale that a client has retried. Since format 7, the stock therefore
+//! Two sites can each take units for a sale that a client has retried. The stock therefore
 //! remembers the [ids](super::counter::ids) of its sales. Every site deterministically ignores the same
 //! duplicate, which returns its units to the site that took them. That needs no further change, and no site
-//! can do it twice. Since format 9, a cancellation that overtakes its sale makes that sale such a duplicate.
+//! can do it twice. A cancellation that overtakes its sale makes that sale such a duplicate.
 //!
 //! An operator can *reclaim* the share of a lost directory. If that directory returns with further sales, its share is
-//! negative. Since format 9, every site deducts such a *debt* from its own units until one has repaid it.
+//! negative. Every site deducts such a *debt* from its own units until one has repaid it.
 //!
 //! The elected home has a share too. It holds the units of the strong stocks, which sell nowhere else.
 

@@ -1,4 +1,4 @@
-//! The sums that a removal of release 0.1.7 had seen, but did not list.
+//! The sums that a removal without a list had seen.
 //!
 //! A sum is *continued* if the author of a removal had seen some of its increments, but not the last one.
 

@@ -8,7 +8,7 @@ use serde_bytes::{ByteBuf, Bytes};
 use super::field::BitField;
 use super::value::{MAX_STRING_LEN, grow};
 
-/// A change of a part of a string. `B` is the type of the bytes, owned or borrowed. Frames contain it since format 7.
+/// A change of a part of a string. `B` is the type of the bytes, owned or borrowed. Frames contain it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Edit<B> {
     Append(B),

@@ -1,4 +1,4 @@
-//! The edits of a string, which lie on top of its written value and the bits that `SETBIT` has changed. Since format 7.
+//! The edits of a string, which lie on top of its written value and the bits that `SETBIT` has changed.
 //!
 //! Every site applies all edits in one order: by time, and then by author. An edit's time is after that of
 //! all edits which its author had seen. The result is therefore the same as on a single Redis, and no edit

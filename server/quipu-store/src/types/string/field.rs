@@ -22,7 +22,7 @@ pub(crate) enum FieldAction {
     Add(i64),
 }
 
-/// An operation of `BITFIELD` on one number. Frames contain it since format 7.
+/// An operation of `BITFIELD` on one number. Frames contain it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BitField {
     pub(crate) action: FieldAction,

@@ -11,10 +11,10 @@
 //!
 //! The [counter's merge rule](super::counter::merge) says how increments are added, removed and folded.
 //!
-//! *Edits.* Since format 7, `APPEND`, `SETRANGE` and `BITFIELD` replace nothing. They lie on top of the written
+//! *Edits.* `APPEND`, `SETRANGE` and `BITFIELD` replace nothing. They lie on top of the written
 //! value, under the increments, and all of them apply.
 //!
-//! *Patches.* Before that, and at a site without others, these commands write a new value. Their frames have
+//! *Patches.* In the formats before 7, and at a site without others, these commands write a new value. Their frames have
 //! only the difference to the *base*, the value that the author had read. A concurrent write may have
 //! replaced the base at this site. The new value is then *missing*, and readers see the previous value until
 //! a site that has the new value replicates it in full. Replaced values are not kept as bases for later patches:
@@ -25,7 +25,7 @@
 //! - `plain.rs`: the encoding of a key that has only a written value. `written_counter.rs`: one with increments too.
 //! - `packed_counter.rs`: the encoding of any other counter, and of those in large hashes and sorted sets.
 //! - `edit.rs`, `field.rs`: one edit. `edit_log.rs`: their order. `expiry/`: the expiries of a field.
-//! - `continued.rs`: the sums that a removal of 0.1.7 had seen, but did not list.
+//! - `continued.rs`: the sums that a removal without a list had seen.
 
 pub(crate) mod bits;
 mod continued;

@@ -21,7 +21,7 @@ pub(crate) enum Rule {
     Greater,
     /// `LT`: the lower score stays.
     Less,
-    /// `GT ABS`: the score with the higher absolute value stays. Since format 10.
+    /// `GT ABS`: the score with the higher absolute value stays.
     GreaterAbsolute,
 }
 

@@ -53,7 +53,7 @@ struct EncodedWrite<B> {
     value: B,
 }
 
-/// The number of low bits of the encoded `at` that hold the time. Since format 5, the two bits above them hold the
+/// The number of low bits of the encoded `at` that hold the time. The two bits above them hold the
 /// [`ValueState`].
 const TIME_BITS: u32 = 62;
 

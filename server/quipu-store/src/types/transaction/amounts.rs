@@ -1,4 +1,4 @@
-//! The increments of one run of a transaction, encoded in one allocation. Since format 10, also the times of its writes.
+//! The increments of one run of a transaction and the times of its writes, encoded in one allocation.
 //!
 //! Frames do not contain this encoding. Each site derives it from the changes that precede the transaction's id.
 

@@ -57,7 +57,7 @@ pub(crate) enum RunChange {
     },
     /// Settles the runs that the author had seen.
     Settle { id: IdHash },
-    /// Like [`Self::Count`], for a run that is no correction. Since format 10.
+    /// Like [`Self::Count`], for a run that is no correction.
     CheckedCount {
         id: IdHash,
         span: u64,

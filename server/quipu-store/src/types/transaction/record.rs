@@ -49,7 +49,6 @@ pub(crate) enum IdKind {
     /// A count without a fingerprint.
     Count,
     Decision(Box<StoredOutcome>),
-    /// Since format 10.
     CheckedCount(CountFingerprint),
 }
 

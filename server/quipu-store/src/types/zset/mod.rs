@@ -68,7 +68,7 @@ pub(crate) enum ScoreChange<'a> {
         total: Number,
         seen: Vec<SeenSum<ReplicaId>>,
     },
-    /// Lowers the time of a written score, like [`super::Change::Backdate`]. Since format 10.
+    /// Lowers the time of a written score, like [`super::Change::Backdate`].
     Backdate {
         member: &'a Bytes,
         of: (ReplicaId, u64),

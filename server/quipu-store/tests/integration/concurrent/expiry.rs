@@ -1,4 +1,4 @@
-//! Expiries that pass while two sites are partitioned, since format 5.
+//! Expiries that pass while two sites are partitioned.
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Cursor, Database, FORMAT, Frame, Receipt, Replies, Store, Version, execute};

@@ -1,4 +1,4 @@
-//! Expiries of hash fields, and changes of several fields. Both came with format 6.
+//! Expiries of hash fields, and changes of several fields.
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{Cursor, EventFilter, Store};

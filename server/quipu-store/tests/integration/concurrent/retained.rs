@@ -1,4 +1,4 @@
-//! A write that survives a concurrent removal keeps the TTL that its writer saw, since format 6.
+//! A write that survives a concurrent removal keeps the TTL that its writer saw.
 //!
 //! The write's frame repeats that TTL, which is then called *retained*.
 

@@ -8,7 +8,7 @@ fn shops() -> Sites {
     shops_after("QUIPU.STOCK ADD k 10")
 }
 
-/// The change by which a release before format 6 has added the units: a share without a generation.
+/// The change that adds the units in a format before 6: a share without a generation.
 const OLD_ADD: &str = "HINCRBY k a:0000000000000001 10";
 
 fn shops_after(add: &str) -> Sites {

@@ -1,4 +1,4 @@
-//! Reading [`Change::UnlinkMaps`], with which release 0.1.7 removes a large hash or sorted set.
+//! Reading [`Change::UnlinkMaps`], a removal of a large hash or sorted set in format 10.
 //!
 //! Other removals list the sums that their author had seen, because a site with a concurrent increment has only the new
 //! total. This one lists none. Suppose that Oslo's sum is 1,000 when Paris unlinks the key, and that Oslo concurrently

@@ -27,7 +27,7 @@ pub(crate) struct UntimedExpiry {
 }
 
 impl UntimedExpiry {
-    /// Returns the expiry that a release with format 6 has written for the current content of a field.
+    /// Returns the expiry that format 6 stores for the current content of a field.
     #[cfg(test)]
     pub(crate) fn new(field: &Scalar, until: u64, is_retained: bool) -> Self {
         Self {
