@@ -7,11 +7,11 @@
 //! | kind | state |
 //! |---|---|
 //! | `partitioned` | Both sites have written during a partition. |
-//! | `half-upgraded` | The same, but tokyo has forgotten the third member, and has switched to format 9, or from 9 to 10. |
+//! | `half-upgraded` | The same, but tokyo has forgotten the third member, and has switched to format 9, or from 9 on to the next one. |
 //! | `on-shared-log` | One site has not read the end of the log, and both have written without NATS. |
 //! | `unlinked` | Rome has unlinked large hashes and sorted sets without listing their sums, and tokyo has incremented them. |
 //!
-//! `unlinked` is a cluster of two sites that 0.1.7 has begun. The names of its keys say where their removals are:
+//! `unlinked` is a cluster of two sites that has begun in format 10. The names of its keys say where their removals are:
 //!
 //! | key | removal |
 //! |---|---|
@@ -149,19 +149,19 @@ fn check_all(kind: &str, formats: RangeInclusive<u8>) {
 #[test]
 #[ignore = "slow: starts many processes"]
 fn sites_that_were_stopped_during_a_partition_exchange_their_older_frames() {
-    check_all("partitioned", 4..=9);
+    check_all("partitioned", 4..=10);
 }
 
 #[test]
 #[ignore = "slow: starts many processes"]
 fn sites_that_were_stopped_half_upgraded_exchange_frames_of_both_formats() {
-    check_all("half-upgraded", 4..=9);
+    check_all("half-upgraded", 4..=10);
 }
 
 #[test]
 #[ignore = "needs nats-server"]
 fn sites_that_were_stopped_append_their_older_frames_to_the_shared_log() {
-    check_all("on-shared-log", 5..=9);
+    check_all("on-shared-log", 5..=10);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::formats::stopped::Stopped;
 #[test]
 #[ignore = "slow: starts many processes"]
 fn sites_that_keep_an_older_format_for_an_absent_member_are_replaced_one_at_a_time() {
-    check_concurrently(4..=9, |format| {
+    check_concurrently(4..=10, |format| {
         let (previous, new) = (previous(), program());
         let mut cluster = Stopped::start("partitioned", format, [&new, &previous]);
         cluster.check();

@@ -143,10 +143,24 @@ impl Membership {
 
 #[cfg(test)]
 mod tests {
-    use quipu_store::FORMAT;
+    use quipu_crdt::ReplicaId;
+    use quipu_store::{FORMAT, OLDEST_WRITTEN, Store};
 
     use crate::testing::{TestSite, store};
-    use crate::{Hello, Input, Settings};
+    use crate::{Hello, Input, Role, Settings};
+
+    #[test]
+    fn a_witness_keeps_the_format_that_the_previous_release_reads() {
+        let settings = Settings {
+            role: Role::Witness,
+            ..Settings::new("oslo")
+        };
+        let data = Store::new(ReplicaId::new("oslo".into(), 1), 7);
+        let mut oslo = TestSite::open(data, settings, 7);
+
+        oslo.step(Input::Tick);
+        assert_eq!(oslo.format(), OLDEST_WRITTEN);
+    }
 
     #[test]
     fn a_site_writes_the_next_format_only_while_linked_members_all_read_it() {

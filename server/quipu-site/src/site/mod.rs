@@ -633,11 +633,11 @@ impl Site {
         );
     }
 
-    /// Does the periodic work of a witness. Its store has only the addresses of the sites.
+    /// Does the periodic work of a witness. Its store has only the addresses of the sites, and never switches to the
+    /// newest format: a witness cannot tell whether the cluster may still be downgraded.
     fn tick_witness(&mut self, io: &mut Io<'_>) {
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         cx.store.set_time(cx.now.wall.0);
-        cx.store.upgrade_format(cx.replica.settings().format);
         cx.commit();
         self.snapshots.save_if_due(&mut self.peers, cx);
         cx.out.push(Effect::DropWalBefore(self.snapshots.newest()));
