@@ -112,7 +112,7 @@ pub use net::remote_error::RemoteErrorKind;
 pub use net::resp::split_args;
 pub use quipu_crdt::NodeName;
 pub use quipu_site::ownership::LayoutError;
-pub use quipu_site::{Role, SpaceLevel};
+pub use quipu_site::{Role, SpaceLevel, join_address, split_address};
 pub use quipu_store::{
     ELECTED, FORMAT, Mode, OLDEST_WRITTEN, Policy, Preset, RaceKind, glob_matches, prefix_of,
     prefix_warning, presets,

@@ -58,6 +58,7 @@
 //!
 //! | layer | content |
 //! |---|---|
+//! | `address.rs` | `HOST:PORT` |
 //! | `settings.rs`, `protocol/`, `wal.rs` | the interface to the runtime: inputs, effects, messages, the WAL |
 //! | `bootstrap/` | the agreement of new sites on the one that creates their cluster |
 //! | `consensus/` | Raft for an elected home: elections, commits, changes of voters |
@@ -76,6 +77,7 @@
 //! | [`forwarding`] | the state machine of one connection whose commands run at a home |
 //! | [`data_dir`] | reading, writing and repairing the data directory |
 
+mod address;
 mod bootstrap;
 mod clock;
 mod consensus;
@@ -98,6 +100,7 @@ mod snapshot;
 mod testing;
 mod wal;
 
+pub use address::{join_address, split_address};
 pub use clock::ClockState;
 pub use consensus::RaftLog;
 pub use departure::{Departure, DepartureKind, DepartureStep, Obstacle};

@@ -19,6 +19,8 @@ pub enum InitError {
     Host(String),
     #[error("`{0}` is not a port from 1 to 65535")]
     Port(String),
+    #[error("the end of `{0}` is not a port from 1 to 65535")]
+    Address(String),
     #[error("expected NAME=VALUE on one line, such as maxmemory=8gb")]
     Assignment,
     #[error("there is no setting `{0}`; see `quipu serve --help`")]

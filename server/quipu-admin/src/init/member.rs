@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
-use quipu_server::ELECTED;
+use quipu_server::{ELECTED, join_address, split_address};
 
 use super::InitError;
 
@@ -52,7 +52,7 @@ impl FromStr for MemberSpec {
             Some((name, address)) => (Some(name), address),
             None => (None, text),
         };
-        let (host, port) = split_address(address)?;
+        let (host, port) = parse_address(address)?;
         let name = name.unwrap_or_else(|| match host.parse::<IpAddr>() {
             Ok(_) => &host,
             Err(_) => address.split(['.', ':']).next().unwrap_or_default(),
@@ -124,23 +124,14 @@ impl Member {
     }
 }
 
-/// Splits `HOST`, `HOST:PORT`, `[IPV6]:PORT` or an IPv6 address.
-pub(super) fn split_address(text: &str) -> Result<(String, Option<u16>), InitError> {
-    let has_no_port = text.ends_with(']') || text.parse::<Ipv6Addr>().is_ok();
-    let Some((host, port)) = text.rsplit_once(':').filter(|_| !has_no_port) else {
+/// Parses `HOST`, `HOST:PORT`, `[IPV6]:PORT` or an IPv6 address.
+pub(super) fn parse_address(text: &str) -> Result<(String, Option<u16>), InitError> {
+    if !text.contains(':') || text.ends_with(']') || text.parse::<Ipv6Addr>().is_ok() {
         return Ok((parse_host(text)?, None));
-    };
-    match port.parse() {
-        Ok(port @ 1..) => Ok((parse_host(host)?, Some(port))),
-        _ => Err(InitError::Port(port.to_owned())),
     }
-}
-
-pub(super) fn join_address(host: &str, port: u16) -> String {
-    if host.contains(':') {
-        format!("[{host}]:{port}")
-    } else {
-        format!("{host}:{port}")
+    match split_address(text) {
+        (host, Some(port @ 1..)) => Ok((parse_host(host)?, Some(port))),
+        _ => Err(InitError::Address(text.to_owned())),
     }
 }
 

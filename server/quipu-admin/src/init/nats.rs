@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use quipu_server::join_address;
+
 use super::certificates::Identity;
 use super::credentials::{password, random_hex};
 use super::directory::Directory;
-use super::member::{Member, join_address};
+use super::member::Member;
 use super::site::{Site, absolute};
 use super::{Assignment, InitError, InitRequest};
 

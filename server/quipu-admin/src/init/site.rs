@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{self, Path};
 
-use quipu_server::DEFAULT_PORT;
+use quipu_server::{DEFAULT_PORT, join_address, split_address};
 
 use super::certificates::Identity;
 use super::directory::Directory;
-use super::member::{Member, join_address, split_address};
+use super::member::{Member, parse_address};
 use super::settings_file::SettingsFile;
 use super::{Assignment, InitError, InitRequest, MemberSpec};
 
@@ -64,7 +64,7 @@ impl Site {
         // A hand-written file can leave the address to a flag.
         let announced = settings
             .value("announce")
-            .and_then(|text| split_address(&text).ok());
+            .and_then(|text| parse_address(&text).ok());
         let (host, port) = announced.unwrap_or_else(|| (name.clone(), None));
         let port = port.or_else(|| settings.value("tls-port")?.parse().ok());
         Ok(Self {
@@ -161,12 +161,8 @@ impl Site {
     }
 
     fn metrics_port(&self) -> Option<u16> {
-        self.settings
-            .value("metrics")?
-            .rsplit(':')
-            .next()?
-            .parse()
-            .ok()
+        let address = self.settings.value("metrics")?;
+        split_address(&address).1.or_else(|| address.parse().ok())
     }
 
     /// Returns one port for each process.

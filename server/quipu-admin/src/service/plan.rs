@@ -1,6 +1,6 @@
 //! The processes of this machine, and the configuration of each.
 
-use quipu_server::{Config, Holding};
+use quipu_server::{Config, Holding, join_address, split_address};
 
 use super::error::ServiceError;
 
@@ -80,13 +80,9 @@ pub(super) fn process_config(plan: Holding, config: Config) -> Config {
         0 => 0,
         _ => port.saturating_add(u16::try_from(index).unwrap_or(u16::MAX)),
     };
-    let address = |address: String| {
-        let parts = address
-            .rsplit_once(':')
-            .and_then(|(host, last)| Some((host, last.parse().ok()?)));
-        parts.map_or(address.clone(), |(host, last)| {
-            format!("{host}:{}", port(last))
-        })
+    let address = |address: String| match split_address(&address) {
+        (host, Some(first)) => join_address(host, port(first)),
+        (_, None) => address,
     };
 
     let mut changed = Config {

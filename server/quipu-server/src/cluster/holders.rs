@@ -2,6 +2,7 @@
 //!
 //! Each server with a shared log periodically publishes an *announcement* through NATS, which lists its ranges.
 
+use quipu_site::join_address;
 use serde::{Deserialize, Serialize};
 
 /// A server with the ranges that it serves. This is the content of its announcement.
@@ -28,12 +29,7 @@ impl Holder {
 
     /// Returns the address of the server, as `host:port`.
     pub(crate) fn address(&self) -> String {
-        let Self { host, port, .. } = self;
-        if host.contains(':') {
-            format!("[{host}]:{port}")
-        } else {
-            format!("{host}:{port}")
-        }
+        join_address(&self.host, self.port)
     }
 }
 

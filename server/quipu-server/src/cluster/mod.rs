@@ -21,6 +21,7 @@ use quipu_site::ownership::{
     Ownership, OwnershipEffect, OwnershipEvent, OwnershipSettings, ProcessView, RangeAnnouncement,
     RangeSet,
 };
+use quipu_site::split_address;
 
 use crate::clock::{delay, monotonic};
 use crate::config::Config;
@@ -61,11 +62,11 @@ impl Ranges {
     /// to each of the other processes.
     pub(crate) fn new(holding: &Holding, config: &Config, port: u16, broker: &mut Broker) -> Self {
         let address = config.address(port);
-        let (host, port) = address.rsplit_once(':').unwrap_or((&address, ""));
+        let (host, port) = split_address(&address);
         let own = holding.initial_ranges(holding.index);
         let me = Holder {
-            host: host.trim_matches(['[', ']']).to_owned(),
-            port: port.parse().unwrap_or_default(),
+            host: host.to_owned(),
+            port: port.unwrap_or_default(),
             tls_port: if config.has_only_tls() {
                 None
             } else {

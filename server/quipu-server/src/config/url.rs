@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use percent_encoding::percent_decode_str;
+use quipu_site::split_address;
 
 use super::DEFAULT_PORT;
 
@@ -143,9 +144,9 @@ impl FromStr for ServerUrl {
 
 /// Parses `HOST:PORT`.
 fn tcp(address: &str) -> Option<Location> {
-    let (host, port) = address.rsplit_once(':')?;
-    let is_allowed = |character: char| character.is_alphanumeric() || ".-_:[]%".contains(character);
-    let is_valid = !host.is_empty() && host.chars().all(is_allowed) && port.parse::<u16>().is_ok();
+    let (host, port) = split_address(address);
+    let is_allowed = |character: char| character.is_alphanumeric() || ".-_:%".contains(character);
+    let is_valid = !host.is_empty() && host.chars().all(is_allowed) && port.is_some();
     is_valid.then(|| Location::Tcp(address.to_owned()))
 }
 

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
+use quipu_site::split_address;
 use sha2::{Digest, Sha256};
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::client::danger::{
@@ -350,10 +351,7 @@ fn system_authorities() -> RootCertStore {
 
 /// Returns the server name (SNI) for an address. Proxies can route by it. An invalid name becomes `127.0.0.1`.
 pub(crate) fn name_of(address: &str) -> ServerName<'static> {
-    let host = address
-        .rsplit_once(':')
-        .map_or(address, |(host, _)| host)
-        .trim_matches(['[', ']']);
+    let (host, _) = split_address(address);
     ServerName::try_from(host.to_owned())
         .unwrap_or(ServerName::IpAddress(Ipv4Addr::LOCALHOST.into()))
 }

@@ -6,7 +6,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use quipu_site::{SWITCH_MASTER, Site};
+use quipu_site::{SWITCH_MASTER, Site, split_address};
 use quipu_store::{ELECTED, Mode};
 
 use super::Server;
@@ -41,13 +41,11 @@ pub(crate) struct Member {
 impl Member {
     /// Splits a member's announced address into host and port. The port is 0 if the address has none.
     fn new(name: String, address: &str) -> Self {
-        let (host, port) = SharedLog::direct(address)
-            .rsplit_once(':')
-            .unwrap_or_default();
+        let (host, port) = split_address(SharedLog::direct(address));
         Self {
             name,
-            host: host.trim_matches(['[', ']']).to_owned(),
-            port: port.parse().unwrap_or(0),
+            host: host.to_owned(),
+            port: port.unwrap_or(0),
         }
     }
 

@@ -32,7 +32,7 @@ use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 
 use quipu_crdt::NodeName;
-use quipu_site::{EngineRequest, Host, Outcome, Site, Task, Wal, WalOffset};
+use quipu_site::{EngineRequest, Host, Outcome, Site, Task, Wal, WalOffset, split_address};
 use quipu_store::{ELECTED, Mode, RESERVED};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, watch};
@@ -308,10 +308,8 @@ impl Shard {
             .values()
             .next()
             .map(|address| SharedLog::direct(address));
-        let (host, port) = address
-            .and_then(|address| address.rsplit_once(':'))
-            .unwrap_or_default();
-        (host.to_owned(), port.parse().unwrap_or(0))
+        let (host, port) = split_address(address.unwrap_or_default());
+        (host.to_owned(), port.unwrap_or(0))
     }
 
     /// Returns the error for a stop that could not write the latest changes. It names the affected keys.

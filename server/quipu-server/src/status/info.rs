@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use quipu_site::data_dir::restore_time;
 use quipu_site::ownership::LayoutFailure;
-use quipu_site::{DatabaseStats, TopicKind, Wal};
+use quipu_site::{DatabaseStats, TopicKind, Wal, split_address};
 use quipu_store::{DATABASES, Output, RaceKind};
 
 use super::election::{awaits_voters, elections};
@@ -779,10 +779,7 @@ fn safety(server: &Server, info: &mut InfoText) {
 
 /// Returns true if `HOST:PORT` names this machine.
 fn is_loopback(address: &str) -> bool {
-    let host = address
-        .rsplit_once(':')
-        .map_or(address, |(host, _)| host)
-        .trim_matches(['[', ']']);
+    let (host, _) = split_address(address);
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 

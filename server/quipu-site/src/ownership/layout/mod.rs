@@ -180,9 +180,6 @@ pub fn format_ranges<'a>(ranges: impl IntoIterator<Item = &'a u16>) -> String {
 
 /// Returns the host and the port of an address. An IPv6 host may have brackets or not.
 pub(super) fn endpoint(address: &str) -> (&str, u16) {
-    let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
-    (
-        host.trim_matches(['[', ']']),
-        port.parse().unwrap_or_default(),
-    )
+    let (host, port) = crate::address::split_address(address);
+    (host, port.unwrap_or_default())
 }
