@@ -87,7 +87,6 @@ use crate::client::commands::catalog;
 use crate::client::listen;
 use crate::lifecycle::{background, ownership, start, stop};
 use crate::net::limits;
-use crate::net::resp::hex;
 use crate::net::tls::{Certificates, fill_random};
 use crate::server::Startup;
 use crate::shard::Global;
@@ -165,7 +164,7 @@ pub fn serve(
 pub fn random_secret() -> Result<String, StartError> {
     let mut secret = [0; 32];
     fill_random(&mut secret).map_err(|error| StartError::Runtime(io::Error::other(error)))?;
-    Ok(hex(&secret))
+    Ok(hex::encode(secret))
 }
 
 /// The body of [`serve`]. It is not generic, so the server is compiled once, and not again by the caller.

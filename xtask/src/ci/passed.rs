@@ -17,8 +17,7 @@ pub(crate) struct PassRecord(PathBuf);
 impl PassRecord {
     /// The record for the inputs with this hash.
     pub(crate) fn new(root: &Path, hash: &[u8]) -> Self {
-        let digits: Vec<String> = hash.iter().map(|byte| format!("{byte:02x}")).collect();
-        Self(tools::cache(root).join("passed").join(digits.concat()))
+        Self(tools::cache(root).join("passed").join(hex::encode(hash)))
     }
 
     /// True if the check has passed with these inputs.

@@ -2,7 +2,6 @@
 //!
 //! They are here and not in `quipu-node`, so that the harness and the course do not depend on the server.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use quipu_crdt::{NodeName, ReplicaId};
@@ -242,14 +241,14 @@ impl StoreNode {
     /// no data to get is skipped, and the site's other messages for it are dropped. Every message includes the site's
     /// hello, because any message can be the first that arrives.
     fn send_to_peers(&mut self, cx: &mut Cx<'_>, is_round: bool) {
-        let hello = Value::text(to_hex(&self.site.hello(0, Vec::new()).encode()));
+        let hello = Value::text(hex::encode(self.site.hello(0, Vec::new()).encode()));
         for index in 0..self.peers.len() {
             let name = self.peers[index].name;
             let messages = self.step_site(cx, Input::Writable(name, MAX_MESSAGE_BYTES));
             if is_round || !self.site.peer(name).is_none_or(Peer::is_idle) {
                 let messages = messages
                     .iter()
-                    .map(|message| Value::text(to_hex(message)))
+                    .map(|message| Value::text(hex::encode(message)))
                     .collect();
                 let content = Value::map([
                     ("hello", hello.clone()),
@@ -266,7 +265,7 @@ impl StoreNode {
         let hello = content
             .get("hello")
             .and_then(Value::as_text)
-            .and_then(from_hex);
+            .and_then(|text| hex::decode(text).ok());
         let hello = hello.and_then(|hello| Hello::decode(&hello).ok());
 
         let (Some(hello), Some(other)) =
@@ -290,7 +289,7 @@ impl StoreNode {
         for message in messages
             .iter()
             .filter_map(Value::as_text)
-            .filter_map(from_hex)
+            .filter_map(|text| hex::decode(text).ok())
         {
             self.step_site(cx, Input::Received(name, &message));
         }
@@ -358,23 +357,4 @@ fn clocks(cx: &Cx<'_>) -> Now {
         wall: WallTime(millis),
         monotonic: MonotonicTime(millis),
     }
-}
-
-fn to_hex(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(2 * bytes.len());
-    for byte in bytes {
-        // Writing to a string cannot fail.
-        let _ = write!(text, "{byte:02x}");
-    }
-    text
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let (pairs, []) = text.as_bytes().as_chunks::<2>() else {
-        return None;
-    };
-    pairs
-        .iter()
-        .map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok())
-        .collect()
 }

@@ -8,7 +8,7 @@ use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, KeyUsagePurpose,
 use x509_parser::certificate::X509Certificate;
 
 use super::InitError;
-use super::credentials::{hex, random_bytes};
+use super::credentials::random_bytes;
 use super::directory::Directory;
 use super::x509::{self, CertificateFile, is_root, is_signed_by, to_pem};
 
@@ -94,7 +94,7 @@ pub(super) fn replace(files: &mut Directory) -> Result<(), InitError> {
         return Err(InitError::InTheWay(files.path(CA_KEY)));
     }
     if let Some(old_key) = files.read(CA_KEY)? {
-        let name = format!("old-ca-{}.key", hex(&random_bytes::<4>()?));
+        let name = format!("old-ca-{}.key", hex::encode(random_bytes::<4>()?));
         files.create(&name, || Ok(old_key))?;
     }
 
@@ -173,7 +173,7 @@ fn copies(files: &Directory) -> Result<Vec<String>, InitError> {
 
 fn new_certificate(key: &KeyPair) -> Result<String, InitError> {
     // With a unique name, a client can trust several clusters.
-    let name = format!("Quipu CA {}", hex(&random_bytes::<4>()?));
+    let name = format!("Quipu CA {}", hex::encode(random_bytes::<4>()?));
     Ok(params(&name)?.self_signed(key)?.pem())
 }
 

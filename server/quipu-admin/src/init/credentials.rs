@@ -1,7 +1,5 @@
 //! The files that all sites share: the secret, the users with their passwords, and the CA's certificate.
 
-use std::fmt::Write;
-
 use ring::digest::{SHA256, digest};
 use ring::rand::{SystemRandom, generate};
 
@@ -83,7 +81,7 @@ pub(super) fn password_hash(
     text: &str,
 ) -> Result<String, InitError> {
     let password = password(files, name, text)?;
-    Ok(hex(digest(&SHA256, password.as_bytes()).as_ref()))
+    Ok(hex::encode(digest(&SHA256, password.as_bytes())))
 }
 
 /// Returns the password in the `text` of the file `name`.
@@ -110,12 +108,5 @@ pub(super) fn random_bytes<const N: usize>() -> Result<[u8; N], InitError> {
 
 /// Returns 256 random bits.
 pub(super) fn random_hex() -> Result<String, InitError> {
-    Ok(hex(&random_bytes::<32>()?))
-}
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        _ = write!(text, "{byte:02x}");
-        text
-    })
+    Ok(hex::encode(random_bytes::<32>()?))
 }

@@ -5,7 +5,6 @@ use sha2::{Digest, Sha256};
 use super::Catalog;
 use super::error::{RuleError, RulesError};
 use super::selector::{Attempt, Denial, Selector};
-use crate::net::resp::hex;
 
 /// A user, described by rules as in Redis.
 #[derive(Clone)]
@@ -25,7 +24,7 @@ pub(crate) struct User {
 
 /// Returns the hash under which a password is stored.
 pub(super) fn hash(password: &[u8]) -> String {
-    hex(&Sha256::digest(password))
+    hex::encode(Sha256::digest(password))
 }
 
 fn parse_hash(hash: &str) -> Result<String, RuleError> {

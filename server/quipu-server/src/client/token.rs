@@ -12,7 +12,6 @@ use std::fmt;
 use quipu_crdt::Lattice;
 use quipu_store::{ErrorReply, Version};
 
-use crate::net::resp::{hex, hex_byte};
 use crate::slots::Range;
 
 /// The range of a server without sharding.
@@ -103,7 +102,7 @@ impl fmt::Display for SessionToken {
             if *count > 1 {
                 write!(f, "{number}-{count}-")?;
             }
-            f.write_str(&hex(&version.encode()))?;
+            f.write_str(&hex::encode(version.encode()))?;
         }
         Ok(())
     }
@@ -128,18 +127,8 @@ fn parse_part(text: &str) -> Option<SessionToken> {
         _ => return None,
     };
 
-    let version = Version::decode(&decode_hex(digits.as_bytes())?).ok()?;
+    let version = Version::decode(&hex::decode(digits).ok()?).ok()?;
     (range.number < range.count).then(|| SessionToken::new(range, version))
-}
-
-fn decode_hex(digits: &[u8]) -> Option<Vec<u8>> {
-    let (pairs, []) = digits.as_chunks::<2>() else {
-        return None;
-    };
-    pairs
-        .iter()
-        .map(|[high, low]| hex_byte(*high, *low))
-        .collect()
 }
 
 #[cfg(test)]
@@ -171,7 +160,7 @@ mod tests {
     #[test]
     fn tokens_that_are_joined_by_a_dot_cover_the_changes_of_both() {
         let [new, old] = [7, 5].map(|number| SessionToken::new(ALL_KEYS, version(number)));
-        assert_eq!(new.to_string(), hex(&version(7).encode()));
+        assert_eq!(new.to_string(), hex::encode(version(7).encode()));
         assert_eq!(
             SessionToken::parse(format!("{new}.{old}").as_bytes()),
             Ok(new)
@@ -191,7 +180,7 @@ mod tests {
             "0-65536-V",
             "0-2-V-V",
         ] {
-            let text = pattern.replace('V', &hex(&version(5).encode()));
+            let text = pattern.replace('V', &hex::encode(version(5).encode()));
             assert_eq!(
                 SessionToken::parse(text.as_bytes()),
                 Err(SessionTokenError::Invalid),

@@ -7,7 +7,6 @@ use sha2::{Digest, Sha256};
 use super::Ranges;
 use super::holders::Holder;
 use super::slot_map::SlotMap;
-use crate::net::resp::hex;
 use crate::registry::Client;
 use crate::slots::slot;
 
@@ -134,5 +133,5 @@ impl Ranges {
 
 /// Returns the id of a server, which is the same after each start.
 fn id(holder: &Holder) -> String {
-    hex(&Sha256::digest(holder.address().as_bytes())[..20])
+    hex::encode(&Sha256::digest(holder.address().as_bytes())[..20])
 }

@@ -46,5 +46,5 @@ pub(crate) fn read(path: &Path) -> Result<Vec<String>, SecretFileError> {
 /// Returns the first four digits of a secret's SHA-256. They tell secrets apart, and are too few to confirm a guess.
 pub(super) fn id(secret: &str) -> String {
     let hash = Sha256::digest(secret.as_bytes());
-    format!("{:02x}{:02x}", hash[0], hash[1])
+    hex::encode(&hash[..2])
 }

@@ -29,7 +29,6 @@ use super::risks::{Risk, checked_config, stream_warning};
 use super::{SHORT_TIMEOUT, admission};
 use crate::clock::instant;
 use crate::net::framing::frame;
-use crate::net::resp::hex;
 
 /// The name of the object.
 const OBJECT: &str = "0";
@@ -138,7 +137,7 @@ impl Bucket {
             name: name.to_owned(),
             api: Rc::clone(api),
             stream,
-            author: site.map(|site| hex(&Sha256::digest(site)[..4])),
+            author: site.map(|site| hex::encode(&Sha256::digest(site)[..4])),
             loading: Mutex::default(),
             interrupted: RefCell::default(),
             saving: Mutex::default(),

@@ -261,9 +261,9 @@ pub(crate) fn first_arg(mut rest: &[u8]) -> Option<(Vec<u8>, &[u8])> {
                 return ends.then_some((arg, after));
             }
             (Some(b'"'), [b'\\', b'x', high, low, after @ ..])
-                if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() =>
+                if let Ok(byte) = hex::decode([*high, *low]) =>
             {
-                arg.extend(hex_byte(*high, *low));
+                arg.extend(byte);
                 after
             }
             (Some(b'"'), [b'\\', escaped, after @ ..]) => {
@@ -304,25 +304,6 @@ pub(crate) fn encode(args: &[impl AsRef<[u8]>]) -> Vec<u8> {
     let mut bytes = Vec::new();
     write_command(&mut bytes, args).expect("a vector accepts all bytes");
     bytes
-}
-
-/// Decodes two hexadecimal digits.
-pub(crate) fn hex_byte(high: u8, low: u8) -> Option<u8> {
-    let digit = |digit: u8| {
-        char::from(digit)
-            .to_digit(16)
-            .and_then(|digit| u8::try_from(digit).ok())
-    };
-    Some(digit(high)? << 4 | digit(low)?)
-}
-
-/// Returns the bytes as hexadecimal digits in lower case.
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    let digit = |value: u8| char::from(b"0123456789abcdef"[usize::from(value)]);
-    bytes
-        .iter()
-        .flat_map(|byte| [digit(byte >> 4), digit(byte & 15)])
-        .collect()
 }
 
 /// Returns the code of an error reply, which is its first word.

@@ -11,7 +11,6 @@ use sha2::{Digest, Sha256};
 
 use super::error::{OfflineError, unusable};
 use super::source::{SourceDir, is_data_file, list};
-use crate::net::resp::hex;
 use crate::storage::files::Directory;
 
 pub(super) const FILE: &str = "SHA256SUMS";
@@ -107,5 +106,5 @@ fn hash(path: &Path, count: &mut impl FnMut(usize)) -> io::Result<String> {
         hasher.update(&part[..read]);
         count(read);
     }
-    Ok(hex(&hasher.finalize()))
+    Ok(hex::encode(hasher.finalize()))
 }

@@ -11,7 +11,6 @@ use super::{OK, Response, Result, catalog, find, integer, is, map, text, wrong_s
 use crate::acl::{DEFAULT, Denial, User, stored_users};
 use crate::client::session::Session;
 use crate::logging::Level;
-use crate::net::resp::hex;
 use crate::server::Server;
 
 /// Maximum number of bits of a generated password.
@@ -49,7 +48,7 @@ pub(super) fn genpass(_: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result
 
     let mut bytes = vec![0; bits.div_ceil(8)];
     crate::net::tls::fill_random(&mut bytes).map_err(|error| format!("ERR {error}"))?;
-    Ok(hex(&bytes)[..bits.div_ceil(4)].into())
+    Ok(hex::encode(&bytes)[..bits.div_ceil(4)].into())
 }
 
 pub(super) fn users(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {

@@ -16,7 +16,6 @@ use sha2::{Digest, Sha256};
 
 use super::{Response, Result, array};
 use crate::client::session::Session;
-use crate::net::resp::hex;
 use crate::server::Server;
 use crate::server::sentinel::{self, Member, locate, other_sites, this_site};
 use crate::shard::election::reachable_voters;
@@ -247,7 +246,7 @@ fn is_up(server: &Server, member: &Member) -> bool {
 
 /// Returns 40 hexadecimal digits that all sites derive from a site's name.
 fn id(member: &Member) -> String {
-    hex(&Sha256::digest(member.name.as_bytes())[..20])
+    hex::encode(&Sha256::digest(member.name.as_bytes())[..20])
 }
 
 const fn majority(sites: usize) -> usize {

@@ -171,15 +171,10 @@ fn check_generation(store: &Store, key: &[u8], known: &[u8]) -> Result {
 /// any text.
 fn generation_name(creations: &[Creation]) -> String {
     let bytes = postcard::to_allocvec(creations).expect("ids and numbers can always be encoded");
-    bytes
-        .iter()
-        .flat_map(|byte| [byte >> 4, byte & 15])
-        .filter_map(|digit| char::from_digit(digit.into(), 16))
-        .collect()
+    hex::encode(bytes)
 }
 
 /// Decodes the result of [`generation_name`].
 fn parse_name(name: &[u8]) -> Option<Vec<Creation>> {
-    let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
-    postcard::from_bytes(&name.chunks(2).map(byte).collect::<Option<Vec<u8>>>()?).ok()
+    postcard::from_bytes(&hex::decode(name).ok()?).ok()
 }

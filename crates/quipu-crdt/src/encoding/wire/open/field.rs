@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::opaque::{MISMATCH, Maxima, OpaqueStore};
-use super::{OpenStruct, States, from_hex, take, to_hex};
+use super::{OpenStruct, States, take};
 use crate::encoding::described::{self, Tree, is_plain};
 use crate::wire::{DecodeError, EncodeError, Encoded, bytes_of};
 use crate::{
@@ -133,13 +133,13 @@ maxima! {
 /// The name of the field for a key of a map: its bytes in hexadecimal, after `~` if they describe themselves.
 fn name_of_key<K: Serialize + DeserializeOwned>(key: &K) -> Result<String, EncodeError> {
     let prefix = if is_plain::<K>() { "" } else { "~" };
-    Ok(format!("{prefix}{}", to_hex(&value_bytes(key)?)))
+    Ok(format!("{prefix}{}", hex::encode(value_bytes(key)?)))
 }
 
 fn key_of_name<K: DeserializeOwned>(name: &str) -> Option<K> {
     match name.strip_prefix('~') {
-        Some(hex) => K::deserialize(Tree::take(&mut from_hex(hex)?.as_slice())?).ok(),
-        None => take(&mut from_hex(name)?.as_slice()),
+        Some(digits) => K::deserialize(Tree::take(&mut hex::decode(digits).ok()?.as_slice())?).ok(),
+        None => take(&mut hex::decode(name).ok()?.as_slice()),
     }
 }
 

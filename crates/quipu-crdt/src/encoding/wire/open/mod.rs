@@ -190,7 +190,7 @@ pub fn serialize<T: OpenStruct, S: Serializer>(
 
     let mut map = serializer.serialize_map(Some(T::PARTS.len() + 1))?;
     value.write_fields(&mut map)?;
-    map.serialize_entry(OPAQUE, &to_hex(&bytes))?;
+    map.serialize_entry(OPAQUE, &hex::encode(&bytes))?;
     map.end()
 }
 
@@ -267,7 +267,8 @@ impl<'de, T: OpenStruct> Visitor<'de> for StructVisitor<T> {
                 "the unknown field `{name}` would be lost: declare it, or end the writer's struct with `..`"
             ))),
             (Some(opaque), _) => {
-                let bytes = from_hex(&opaque)
+                let bytes = hex::decode(&opaque)
+                    .ok()
                     .ok_or_else(|| A::Error::custom("`$fields` is not hexadecimal"))?;
                 let mut value = decode_except::<T, A::Error>(&bytes, &known)?;
                 for name in &known {
@@ -295,16 +296,4 @@ fn decode_except<T: OpenStruct, E: Error>(mut bytes: &[u8], skipped: &[String]) 
             "a field is damaged, or has a new type and needs a new name: {error}"
         ))
     })
-}
-
-fn to_hex(bytes: &[u8]) -> String {
-    let halves = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    halves
-        .filter_map(|half| char::from_digit(half.into(), 16))
-        .collect()
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
-    (0..text.len()).step_by(2).map(byte).collect()
 }
