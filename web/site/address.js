@@ -1,7 +1,7 @@
 // @ts-check
 // The address of a page: its path after `#`, and the compressed content of a link, such as code and a seed.
 //
-// Links stay valid: later versions add fields to `Shared`, and change none.
+// Links are stored data, so a field of `Shared` never changes its meaning.
 
 /** @typedef {import("./types.d.ts").Shared} Shared */
 

@@ -81,7 +81,7 @@ async function show() {
     }
     if (own !== turn) return;
   }
-  // A former name of a task is replaced in the address.
+  // The address shows a task's slug, even if the link had its key.
   const slug = path[0] === "task" && find(path[1])?.slug;
   if (slug && slug !== path[1]) history.replaceState(null, "", `#/task/${slug}${run ? `?run=${run}` : ""}`);
   document.body.classList.toggle("alone", path[0] === "figure");

@@ -212,7 +212,7 @@ export interface Challenge {
 
 /** A topic with a task. The texts are HTML. */
 export interface Task extends Teaching, Staged {
-  /** The first released name, and the key of saved progress. Addresses with it keep working. */
+  /** The key of saved progress and code. An address may have it in place of the slug. */
   name: string;
   /** The name of the topic: its directory, and its name in addresses. */
   slug: string;

@@ -18,19 +18,13 @@ pub struct Part {
 
 /// A topic of the course.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
 pub struct Topic {
     /// The name of its directory, on the command line and in addresses.
     pub name: String,
     /// A summary in one line.
     pub summary: String,
-    /// A second name on the command line, and the prefix of its page. It does not follow the order of the outline, and
-    /// new topics get none.
-    pub number: Option<usize>,
-    /// The name of the files that `quipu learn --exercise` writes, if it is not that of the exercise.
-    file_stem: Option<String>,
-    /// The name of its task in earlier releases, which keeps working.
-    formerly: Option<String>,
+    /// Another name that saved progress and links to the browser course may have for it.
+    pub formerly: Option<String>,
     /// The task or challenge that practises it, if it has no task of its own.
     exercise: Option<String>,
 }
@@ -44,11 +38,6 @@ impl Topic {
     /// True if it has a task of its own.
     pub const fn has_task(&self) -> bool {
         self.exercise.is_none()
-    }
-
-    /// Returns the name of the files that `quipu learn --exercise` writes, without the extension.
-    pub fn file_stem(&self) -> &str {
-        self.file_stem.as_deref().unwrap_or(self.exercise())
     }
 
     /// Returns the topic that follows it in the outline.
@@ -71,12 +60,7 @@ pub fn topics() -> impl Iterator<Item = &'static Topic> {
     parts().iter().flat_map(|part| &part.topics)
 }
 
-/// Finds a topic by its name or its former name.
+/// Finds a topic by its name.
 pub fn find(name: &str) -> Option<&'static Topic> {
-    topics().find(|topic| topic.name == name || topic.formerly.as_deref() == Some(name))
-}
-
-/// Finds a topic by its number.
-pub fn numbered(number: usize) -> Option<&'static Topic> {
-    topics().find(|topic| topic.number == Some(number))
+    topics().find(|topic| topic.name == name)
 }

@@ -2,7 +2,6 @@
 //!
 //! [`Site`] is a list of files by name; the caller writes them.
 
-use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use crate::outline::{self, Topic};
@@ -48,10 +47,7 @@ impl Site {
 }
 
 fn page_path(name: &str) -> String {
-    match outline::find(name).and_then(|topic| topic.number) {
-        Some(number) => format!("{number:02}-{name}.html"),
-        None => format!("{name}.html"),
-    }
+    format!("{name}.html")
 }
 
 /// Links `label` to a topic's page, if the site includes that topic.
@@ -63,31 +59,14 @@ fn link(label: &str, name: &str, included: &[&str]) -> String {
     }
 }
 
-/// The starting code of all exercises, by path. Each file appears under the id of its exercise. The Rust and Python
-/// ones also appear under the file names of `learn --exercise`.
-fn starters() -> BTreeMap<String, String> {
-    let by_id = Exercise::all().map(|exercise| (exercise.id(), exercise, &Language::ALL[..]));
-    // Of several topics with one file name, the lowest number decides.
-    let mut topics: Vec<_> = outline::topics().collect();
-    topics.sort_by_key(|topic| topic.number);
-    let by_stem = topics.into_iter().filter_map(|topic| {
-        let languages = &[Language::Rust, Language::Python][..];
-        let exercise = Exercise::find(topic.exercise())?;
-        Some((topic.file_stem().to_owned(), exercise, languages))
-    });
-
-    let mut starters = BTreeMap::new();
-    for (name, exercise, languages) in by_id.chain(by_stem) {
-        for &language in languages {
-            let Some(start) = exercise.start(language) else {
-                continue;
-            };
-            starters
-                .entry(starter_path(&name, language))
-                .or_insert_with(|| start.to_owned());
-        }
-    }
-    starters
+/// The path and the starting code of each exercise, in each language.
+fn starters() -> impl Iterator<Item = (String, String)> {
+    Exercise::all().flat_map(|exercise| {
+        Language::ALL.into_iter().filter_map(move |language| {
+            let start = exercise.start(language)?;
+            Some((starter_path(&exercise.id(), language), start.to_owned()))
+        })
+    })
 }
 
 fn starter_path(exercise: &str, language: Language) -> String {

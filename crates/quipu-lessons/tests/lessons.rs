@@ -41,26 +41,6 @@ fn the_outline_has_each_directory_once_with_its_task() {
 }
 
 #[test]
-fn released_numbers_and_names_keep_their_meaning() {
-    let numbered = "lost-update stale-reads compare-and-swap fences chain key-per-node g-counter maximum laws \
-        pn-counter gossip retries fixed-point official or-set mv-register text cart amnesia \
-        read-your-writes unique-viewers total-views stock linearizability transactions logs";
-    for (number, name) in (1..).zip(numbered.split(' ')) {
-        assert_eq!(outline::numbered(number).unwrap().name, name);
-    }
-
-    for (former, name) in [
-        ("one-per-node", "maximum"),
-        ("heavy-load", "g-counter"),
-        ("three-laws", "laws"),
-        ("floats", "fixed-point"),
-    ] {
-        assert_eq!(outline::find(former).unwrap().name, name);
-        assert_eq!(task::find(former).unwrap().id, name);
-    }
-}
-
-#[test]
 fn every_topic_teaches_before_it_asks() {
     for topic in outline::topics() {
         let name = &topic.name;

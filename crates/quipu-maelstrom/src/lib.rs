@@ -87,8 +87,8 @@ mod value;
 
 pub use codes::{ERROR_CODES, code_of, kind_of_code, name_of};
 pub use message::{
-    Body, BodyError, LineError, Message, RawMessage, body_text, decode_body, parse_body,
-    parse_line, parse_raw_line, write_raw_line,
+    Body, BodyError, LineError, Message, RawMessage, body_text, decode_body, parse_line,
+    parse_raw_line, write_raw_line,
 };
 pub use quipu_node::nodes::{Call, PerRequest};
 pub use quipu_node::{

@@ -65,14 +65,6 @@ pub fn decode_body(text: &str) -> Result<Body, BodyError> {
     }
 }
 
-/// Like [`decode_body`], but returns the error as text.
-///
-/// # Errors
-/// Returns the message of the [`BodyError`].
-pub fn parse_body(text: &str) -> Result<Body, String> {
-    decode_body(text).map_err(|error| error.to_string())
-}
-
 /// A body as compact JSON.
 pub fn body_text(body: Body) -> String {
     to_json(&Value::Map(Arc::new(body)))

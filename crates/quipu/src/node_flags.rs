@@ -222,7 +222,7 @@ impl NodeFlags {
     /// Parses command-line arguments such as `--node cas --fence fresh`, without a program name.
     pub(crate) fn from_args(args: &[String]) -> Result<Self, InvalidNode> {
         match SavedNodeArgs::try_parse_from(args) {
-            // Releases before 0.1.5 saved `--durable` also for nodes that ignore it.
+            // A saved run may have `--durable` for a node that ignores it.
             Ok(SavedNodeArgs { flags }) => Ok(match flags.node {
                 Some(kind) => flags.with_node(kind),
                 None => flags,

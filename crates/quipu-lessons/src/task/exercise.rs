@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn exercises_are_found_as_people_name_them() {
         let names = [
-            ("one-per-node", "maximum"),
+            ("Maximum/", "maximum"),
             ("Challenge-3D", "3d"),
             ("#4", "4"),
             ("5", "5a"),

@@ -47,10 +47,9 @@ pub fn all() -> &'static [Task] {
     &TASKS
 }
 
-/// Finds a task by a name of its topic.
+/// Finds a task by the name of its topic.
 pub fn find(name: &str) -> Option<&'static Task> {
-    let topic = outline::find(name)?;
-    all().iter().find(|task| task.id == topic.name)
+    all().iter().find(|task| task.id == name)
 }
 
 impl Task {

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use quipu_maelstrom::{
     Answer, Body, Change, ChangeKind, ErrorKind, Init, KvError, KvRequest, NodeId, Reply,
-    ReplyShape, Request, Service, Value, body_text, check_reply, decode_answer, decode_init,
-    decode_kv_request, decode_request, encode_answer, encode_init, encode_kv_request, encode_reply,
-    encode_request, parse_body,
+    ReplyShape, Request, Service, Value, body_text, check_reply, decode_answer, decode_body,
+    decode_init, decode_kv_request, decode_request, encode_answer, encode_init, encode_kv_request,
+    encode_reply, encode_request,
 };
 
 fn body(text: &str) -> Body {
-    parse_body(text).unwrap()
+    decode_body(text).unwrap()
 }
 
 fn text(body: &Body) -> String {

@@ -29,7 +29,7 @@ pub struct NewCommand {
     #[arg(value_name = "DIR")]
     directory: Option<PathBuf>,
     /// Language of the project
-    #[arg(long, short, alias = "language", value_name = "LANGUAGE", ignore_case = true, value_parser = language_parser())]
+    #[arg(long, short, value_name = "LANGUAGE", ignore_case = true, value_parser = language_parser())]
     lang: Option<Language>,
     /// Print the list as JSON
     #[arg(long, conflicts_with = "exercise")]

@@ -112,7 +112,7 @@ fn reasons(results: &Json, dir: &Path) -> Vec<String> {
     if results["reasons"].is_array() {
         reasons.extend(list("reasons").map(text_of));
     } else if let Ok(recorded) = load_history(dir) {
-        // Releases up to 0.1.4 did not save the sentences of the checks.
+        // The saved results lack the sentences of the checks.
         let checked = recorded.check();
         if checked.verdict == validity(results) {
             reasons.extend(checked.reasons(recorded.options.strict));

@@ -96,9 +96,9 @@ fn print_outline(done: &BTreeSet<String>) {
 
 /// Prints the outline, and marks the solved exercises. A topic without a task is marked once it has been read.
 pub(crate) fn print_list(progress: &Progress) {
-    let mut done = progress.lines();
-    done.retain(|name| task::find(name).is_none());
-    done.extend(progress.solved());
+    let mut done = progress.solved();
+    let read = progress.read_topics().filter(|topic| !topic.has_task());
+    done.extend(read.map(|topic| topic.name.clone()));
     print_outline(&done);
     print_line(progress.summary());
 }

@@ -9,6 +9,7 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use quipu_lessons::outline::{self, Topic};
 use quipu_lessons::task::{self, Exercise};
 
 const SOLVED: &str = "solved ";
@@ -31,14 +32,22 @@ impl Progress {
         Self(None)
     }
 
-    /// The lines of the file, among them the names of the completed lessons.
-    pub(crate) fn lines(&self) -> BTreeSet<String> {
+    /// The lines of the file.
+    fn lines(&self) -> BTreeSet<String> {
         let text = self
             .0
             .as_ref()
             .and_then(|path| fs::read_to_string(path).ok())
             .unwrap_or_default();
         text.lines().map(str::to_owned).collect()
+    }
+
+    /// The topics whose lessons are completed.
+    pub(crate) fn read_topics(&self) -> impl Iterator<Item = &'static Topic> {
+        let lines = self.lines();
+        outline::topics().filter(move |topic| {
+            lines.contains(&topic.name) || topic.formerly.iter().any(|name| lines.contains(name))
+        })
     }
 
     /// The ids of the solved exercises.

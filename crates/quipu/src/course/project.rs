@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use quipu_lessons::task::{Exercise, Language};
@@ -135,21 +135,6 @@ impl Project {
             files.push((name.to_owned(), text));
         }
         self.write(&files)
-    }
-
-    /// Moves the learner's file next to the project's directory as `name`, and leaves a symlink to it.
-    /// Adds `header` and `footer` to its text.
-    pub(crate) fn expose_source(&self, name: &str, header: &str, footer: &str) -> Result<(), Exit> {
-        let source = self.source();
-        let exposed = self.directory.with_file_name(name);
-        let start =
-            fs::read_to_string(&source).map_err(|error| file_error("read", &source, &error))?;
-        write_new(&exposed, &format!("{header}{start}{footer}"))?;
-
-        let target = "../".repeat(self.language.source_path().split('/').count()) + name;
-        fs::remove_file(&source)
-            .and_then(|()| symlink(target, &source))
-            .map_err(|error| file_error("link", &source, &error))
     }
 
     pub(crate) fn exists(&self) -> bool {
@@ -289,7 +274,7 @@ impl Project {
 }
 
 /// Fails if something exists at a path.
-pub(crate) fn ensure_absent(path: &Path) -> Result<(), Exit> {
+fn ensure_absent(path: &Path) -> Result<(), Exit> {
     if path.symlink_metadata().is_err() {
         return Ok(());
     }

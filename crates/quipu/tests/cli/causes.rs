@@ -67,7 +67,7 @@ fn a_run_in_real_time_is_shown_with_its_verdict_reasons_and_story_and_is_copied(
         );
     }
 
-    // Earlier releases saved no reasons, and `quipu analyze` saves no messages.
+    // Saved results may lack the reasons, and `quipu analyze` saves no messages.
     let older = dir.read("copy/results.json").replace("reasons", "other");
     fs::write(dir.path("copy/results.json"), older).unwrap();
     fs::remove_file(dir.path("copy/messages.jsonl")).unwrap();

@@ -1,4 +1,4 @@
-//! `quipu learn`: the list of lessons, a lesson, its pages and the starter code of its exercise.
+//! `quipu learn`: the list of lessons, a lesson and its pages.
 
 use std::fs;
 use std::process::Command;
@@ -40,26 +40,28 @@ fn reading_marks_a_topic_as_done_only_if_it_has_no_task() {
         String::from_utf8(output.stdout).unwrap()
     };
 
+    // Saved progress may call `versioned` by another name.
+    fs::create_dir_all(dir.path("state/quipu")).unwrap();
+    fs::write(dir.path("state/quipu/lessons"), "chain\n").unwrap();
+
     quipu("learn laws total-views --seeds 5");
     for list in ["learn", "new"].map(quipu) {
         let done = list.lines().filter_map(|line| line.strip_prefix("done "));
         let names: Vec<_> = done
             .filter_map(|row| row.split_whitespace().next())
             .collect();
-        assert_eq!(names, ["total-views"], "{list}");
+        assert_eq!(names, ["versioned", "total-views"], "{list}");
     }
 }
 
 #[test]
-fn a_number_that_also_names_a_challenge_leads_to_both() {
-    let outcome = TempDir::new().quipu("learn 4 --seeds 1 --no-progress");
-    for part in [
-        "This is the topic `fences`, and not challenge 4",
-        "Insufficient fences",
-        "If you meant challenge 4",
-    ] {
-        assert!(outcome.stdout.contains(part), "{outcome:?}");
-    }
+fn a_number_leads_to_the_challenge() {
+    let outcome = TempDir::new().quipu("learn 4");
+    assert_eq!(outcome.code, Some(254), "{outcome:?}");
+    assert!(
+        outcome.stderr.contains("`quipu new 4` starts challenge 4"),
+        "{outcome:?}"
+    );
 }
 
 #[test]
@@ -82,14 +84,12 @@ fn the_advice_states_its_load_and_its_table_fits_80_columns() {
 }
 
 #[test]
-fn a_lesson_is_given_by_name_or_number_in_plain_text() {
+fn a_lesson_is_printed_in_plain_text() {
     let dir = TempDir::new();
-    let by_name = dir.quipu("learn fixed-point --seeds 60 --no-progress");
-    assert_eq!(by_name.code, Some(0), "{by_name:?}");
-    assert!(by_name.stdout.contains(" of 60)"), "{by_name:?}");
-    assert!(!by_name.stdout.contains('\u{1b}'), "colours in a pipe");
-    let by_number = dir.quipu("learn 13 --seeds 60 --no-progress");
-    assert_eq!(by_number.stdout, by_name.stdout);
+    let outcome = dir.quipu("learn fixed-point --seeds 60 --no-progress");
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+    assert!(outcome.stdout.contains(" of 60)"), "{outcome:?}");
+    assert!(!outcome.stdout.contains('\u{1b}'), "colours in a pipe");
 }
 
 #[test]
@@ -102,31 +102,20 @@ fn an_unconfirmed_claim_is_reported_and_sets_the_exit_code() {
 }
 
 #[test]
-fn pages_and_skeletons_are_written_and_nothing_is_overwritten() {
+fn pages_and_skeletons_are_written() {
     let dir = TempDir::new();
     let outcome = dir.quipu("learn fixed-point --seeds 60 --pages site --no-progress");
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
 
-    assert!(dir.read("site/index.html").contains("13-fixed-point.html"));
+    assert!(dir.read("site/index.html").contains("fixed-point.html"));
     assert!(
-        dir.read("site/13-fixed-point.html")
+        dir.read("site/fixed-point.html")
             .contains(" of 60 tests failed)")
     );
 
-    for released in [
-        "store_counter.rs",
-        "peer_counter.py",
-        "set.py",
-        "store_logs.rs",
-    ] {
-        assert!(!dir.read(&format!("site/skeletons/{released}")).is_empty());
+    for starter in ["lost-update.rs", "or-set.py", "5b.go"] {
+        assert!(!dir.read(&format!("site/skeletons/{starter}")).is_empty());
     }
-
-    assert_eq!(dir.quipu("learn cart --exercise mine").code, Some(0));
-    fs::write(dir.path("mine/cart.py"), "my work").unwrap();
-    let again = dir.quipu("learn cart --exercise mine");
-    assert_eq!(again.code, Some(254), "{again:?}");
-    assert_eq!(dir.read("mine/cart.py"), "my work");
 }
 
 #[test]
@@ -162,12 +151,7 @@ fn the_course_for_homework_has_no_solutions() {
 #[test]
 fn an_unknown_lesson_is_refused() {
     let dir = TempDir::new();
-    for args in [
-        "learn 0",
-        "learn astrology",
-        "learn --exercise here",
-        "learn --open astrology",
-    ] {
+    for args in ["learn 0", "learn astrology", "learn --open astrology"] {
         let outcome = dir.quipu(args);
         assert_eq!(outcome.code, Some(254), "quipu {args}: {outcome:?}");
         assert_eq!(outcome.stdout, "", "quipu {args} printed something");

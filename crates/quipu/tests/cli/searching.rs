@@ -37,7 +37,6 @@ fn the_table_has_the_documented_verdict_for_each_counter() {
         assert_eq!(row(refuted).matches("| wrong: ").count(), 2, "{outcome:?}");
     }
 
-    // The model checker of 0.1.6 counted the same executions.
     for (name, executions) in [
         ("key per node, fresh", "327,716"),
         ("lock in the store |", "13,016,843"),

@@ -240,7 +240,6 @@ fn the_demonstration_passes_with_a_line_for_each_workload() {
     );
 }
 
-/// Files of earlier versions lack newer options.
 #[test]
 fn a_saved_run_without_some_options_takes_their_defaults() {
     let dir = TempDir::new();

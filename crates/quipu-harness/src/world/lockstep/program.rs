@@ -11,8 +11,7 @@
 //! modules.
 //!
 //! Python fixes its hash seed when it starts. Each node therefore has a hash seed of its own, which is the same in all
-//! runs and changes when the node restarts. Runs that were saved by 0.1.4 or earlier drew one at each start, and still
-//! replay that way.
+//! runs and changes when the node restarts. A saved run may instead ask for a new one at each start.
 //!
 //! The runtimes of `quipu new` load their own code only once, through the hooks `sys.quipu_become_node` and
 //! `process.quipuOnNextNode`.

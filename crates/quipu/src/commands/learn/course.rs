@@ -18,7 +18,7 @@ const SIMULATOR: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/simulator.was
 /// The element of the page that holds the simulator in base64.
 const MODULE: &str = "<script id=\"module\" type=\"text/plain\">";
 
-/// The beginning of the page, by which an earlier version is recognized.
+/// The beginning of the page, by which a page that this command wrote is recognized.
 const MARKER: &str = "<!doctype html>\n<!-- quipu learn -->";
 
 /// The directory of the course if `--html` names none.

@@ -7,16 +7,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use quipu_harness::history::Challenge;
 use quipu_harness::report::store::check_directory;
 use quipu_lessons::outline::{self, Topic};
 use quipu_lessons::site::Site;
-use quipu_lessons::task::{Exercise, Language};
+use quipu_lessons::task::Exercise;
 use quipu_lessons::{Lab, Report, measure, plain};
 
 use crate::course::page;
 use crate::course::progress::Progress;
-use crate::course::project::{Project, ensure_absent};
 use crate::course::suggestion::did_you_mean;
 use crate::exit::{Exit, Status};
 use crate::interrupt;
@@ -32,7 +30,7 @@ use offline::Pyodide;
 #[command(after_help = EXAMPLES)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct LearnCommand {
-    /// Topics to show, by name or by their lesson's number, which is not that of a challenge
+    /// Topics to show
     lessons: Vec<String>,
     /// Show all topics
     #[arg(long, conflicts_with = "lessons")]
@@ -49,15 +47,12 @@ pub struct LearnCommand {
     without_solutions: bool,
     /// Download Python for the browser course once, with npm. From then on, `--open` needs no network. With `--html`,
     /// the written page includes it
-    #[arg(long, conflicts_with_all = ["lessons", "all", "pages", "exercise"])]
+    #[arg(long, conflicts_with_all = ["lessons", "all", "pages"])]
     offline_python: bool,
     /// Write the given lessons, or all of them, to this directory as HTML pages with their results; with `--all`, also
     /// print them
     #[arg(long, value_name = "DIR", conflicts_with_all = ["open", "html"])]
     pages: Option<PathBuf>,
-    /// Write the exercises to this directory, in Rust and Python; `quipu new` has more languages
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["open", "html", "pages"])]
-    exercise: Option<PathBuf>,
     /// Number of seeds per measurement [default: chosen by each lesson]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
     seeds: Option<u64>,
@@ -106,9 +101,6 @@ impl LearnCommand {
             ));
             return Ok(Status::Passed);
         }
-        if let Some(dir) = &self.exercise {
-            return write_exercises(&self.lessons, dir);
-        }
 
         let mut chosen = self
             .lessons
@@ -150,15 +142,8 @@ impl LearnCommand {
         let is_printed = self.all || self.pages.is_none();
         let mut reports = Vec::new();
         for topic in chosen {
-            let challenge = self.challenge_with_number_of(topic);
             // The learner can read while the lesson measures.
             if is_printed {
-                if let Some(challenge) = challenge {
-                    page::print(&format!(
-                        "This is the topic `{}`, and not challenge {challenge} of Gossip Glomers.",
-                        topic.name
-                    ));
-                }
                 page::print_topic(topic);
             }
             let report = measure(topic, &lab);
@@ -172,7 +157,6 @@ impl LearnCommand {
             let report = report.map_err(Exit::crash)?;
             if is_printed {
                 print_report(topic, &report);
-                challenge.into_iter().for_each(print_challenge_command);
             }
             if report.is_confirmed() {
                 progress.record_line(&topic.name);
@@ -197,16 +181,6 @@ impl LearnCommand {
         }
         let is_confirmed = reports.iter().all(|(_, report)| report.is_confirmed());
         Ok(interrupt::status_or(Status::passed_if(is_confirmed)))
-    }
-
-    /// Returns the challenge that the user may have meant, if the topic was given by a number that also names one.
-    fn challenge_with_number_of(&self, topic: &Topic) -> Option<Challenge> {
-        let is_its_number =
-            |name: &&String| name.parse().ok().is_some_and(|it| topic.number == Some(it));
-        match Exercise::find(self.lessons.iter().find(is_its_number)?)? {
-            Exercise::Challenge(challenge) => Some(challenge),
-            Exercise::Task(_) => None,
-        }
     }
 
     /// Writes the browser course, and opens it with `--open`.
@@ -249,10 +223,9 @@ impl LearnCommand {
 /// A subdirectory by which an output directory of `--pages` is recognized.
 const MARKER_DIR: &str = "skeletons";
 
-/// Finds a topic by one of its names, or by the number of its lesson.
+/// Finds a topic by its name. The error suggests a similar topic, or the exercise with that name.
 fn find_topic(name: &str) -> Result<&'static Topic, Exit> {
-    let numbered = name.parse().ok().and_then(outline::numbered);
-    numbered.or_else(|| outline::find(name)).ok_or_else(|| {
+    outline::find(name).ok_or_else(|| {
         let quipu = program_name();
         let suggestion = did_you_mean(name, outline::topics().map(|it| it.name.clone()));
         Exit::usage(match Exercise::find(name) {
@@ -283,17 +256,6 @@ fn print_report(topic: &Topic, report: &Report) {
     print_line("");
 }
 
-fn print_challenge_command(challenge: Challenge) {
-    page::print(&format!(
-        "If you meant challenge {challenge}, “{}”, start it with:",
-        challenge.title()
-    ));
-    print_line(format!(
-        "    {} new {challenge} --lang python\n",
-        program_name()
-    ));
-}
-
 /// Writes the lessons as HTML pages. Prints the claims that were not confirmed, and the path of the index.
 fn write_site(reports: &[(&Topic, Report)], dir: &Path) -> Result<(), Exit> {
     let site = Site::new(reports);
@@ -312,68 +274,6 @@ fn write_site(reports: &[(&Topic, Report)], dir: &Path) -> Result<(), Exit> {
         dir.join("index.html").display()
     ));
     Ok(())
-}
-
-/// Writes a project in Rust and one in Python for each lesson or task, and prints the exercise.
-///
-/// The files to edit are directly in `dir`. Each project has a symlink to its file.
-fn write_exercises(names: &[String], dir: &Path) -> Result<Status, Exit> {
-    if names.is_empty() {
-        return Err(Exit::usage("--exercise needs the name of a lesson"));
-    }
-
-    for name in names {
-        let topic = find_topic(name)?;
-        let stem = topic.file_stem();
-        let exercise = Exercise::find(topic.exercise())
-            .ok_or_else(|| Exit::crash(format!("`{name}` has no exercise")))?;
-
-        let [rust, python] = [Language::Rust, Language::Python]
-            .map(|language| Project::in_parent(dir, exercise, language));
-        let [rust_file, python_file] = ["rs", "py"].map(|extension| format!("{stem}.{extension}"));
-        for path in [
-            &dir.join(&rust_file),
-            &dir.join(&python_file),
-            &rust.directory,
-            &python.directory,
-        ] {
-            ensure_absent(path)?;
-        }
-
-        rust.create()?;
-        rust.expose_source(&rust_file, "", "")?;
-        python.create()?;
-        python.expose_source(&python_file, "#!/usr/bin/env python3\n", &launcher(&python))?;
-
-        page::print_exercise(&python)?;
-        for (project, file) in [(rust, rust_file), (python, python_file)] {
-            print_line(format!("wrote {}", dir.join(file).display()));
-            print_line(format!(
-                "    check it with: {}",
-                project.check_command(&["--watch"])
-            ));
-        }
-    }
-    Ok(Status::Passed)
-}
-
-/// Returns the lines that let a Python file beside its project run as a program.
-fn launcher(project: &Project) -> String {
-    let name = project.directory.file_name().unwrap_or_default().display();
-    format!(
-        r#"
-
-# Starts the runtime, so that this file is a program for `quipu test --bin`.
-if __name__ == "__main__":
-    import pathlib, sys
-
-    sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "{name}/runtime"))
-    from member import ServiceError
-    from stdio import serve
-
-    serve(lambda: node)
-"#
-    )
 }
 
 fn write(path: &Path, text: &str) -> Result<(), Exit> {

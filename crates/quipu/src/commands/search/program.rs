@@ -45,9 +45,6 @@ pub(super) struct ProgramSearchFlags {
     /// Real time in seconds for which a node may compute without waiting [default: 10]
     #[arg(long, value_name = "SECONDS", requires = "bin", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     step_timeout: Option<u64>,
-    /// A search always runs in virtual time.
-    #[arg(long = "virtual", hide = true, requires = "bin")]
-    _is_virtual: bool,
     /// Arguments of the program
     #[arg(last = true, value_name = "ARGS", requires = "bin")]
     args: Vec<String>,

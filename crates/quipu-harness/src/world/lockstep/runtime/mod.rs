@@ -370,7 +370,7 @@ impl Runtime {
         self.fingerprint
     }
 
-    /// True if a saved run with this fingerprint is of the same program. Up to 0.1.7, a saved run has the hash of the
+    /// True if a saved run with this fingerprint is of the same program. A saved run may also have the hash of the
     /// wrapper or of `java`.
     pub fn has_fingerprint(&self, saved: u64) -> bool {
         let named = || fingerprint_of(self.named_file.as_ref()?).ok();

@@ -13,7 +13,7 @@ pub(in crate::nodes::counters) struct CounterRecord {
     pub(in crate::nodes::counters) key: u64,
     /// The new value in `leader`, and the delta in `quorum`.
     pub(in crate::nodes::counters) number: i64,
-    /// The requesting node and its number for the operation. Followers and releases before 0.1.5 omit them.
+    /// The requesting node and its number for the operation. A record of 16 bytes, such as a follower's, has none.
     pub(in crate::nodes::counters) origin: Option<(NodeId, u64)>,
 }
 
