@@ -317,7 +317,7 @@ export class Client {
   /** Describes the waiting changes whose keys are unknown, if there are any. */
   #unnamedStates() {
     const count = this.#context.unopened?.unnamed;
-    return count ? `${count} states that an earlier release has stored are sent only when they are opened` : "";
+    return count ? `${count} states that were stored without their keys are sent only when they are opened` : "";
   }
 
   /** Sends refused changes again. */

@@ -158,7 +158,7 @@ class ServerCollection extends ServerKey {
     if (this.#current) return this.#current;
 
     const members = membersOf(this.snapshot);
-    // An earlier release has stored or sent no size.
+    // A stored snapshot can lack the size.
     let size = this.snapshot.size ?? [...members.values()].filter((content) => content !== false).length;
     for (const command of this.waitingCommands()) size += apply(members, command);
     return (this.#current = { members, size });

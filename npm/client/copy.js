@@ -3,7 +3,7 @@
 // A discard ends a copy, and the next one has a higher number. Another tab may still write to the old one, because it
 // hears of the discard later. Each record and message therefore has the number of its copy, and never affects another.
 //
-// The IDs of the first copy have no number, as in earlier releases. Those of later ones end with `-copyN`.
+// The IDs of the first copy have no number. Those of later ones end with `-copyN`.
 import { QuipuError } from "./errors.js";
 import { MARKER_PREFIX, Markers } from "./markers.js";
 
@@ -17,7 +17,7 @@ import { MARKER_PREFIX, Markers } from "./markers.js";
  * A message to the other tabs.
  *
  * @typedef {object} Message
- * @property {number} [copy] missing in the messages of earlier releases
+ * @property {number} [copy] present in every message that is sent
  * @property {Uint8Array} [delta]
  * @property {Marker} [unsaved]
  * @property {Marker[]} [saved] the changes that no longer wait
@@ -57,11 +57,10 @@ export class StoredCopy {
    * @param {() => void} callbacks.onDiscard called when the copy has ended
    */
   open({ load, hear, backup, onDiscard }) {
-    /** @param {Message} message */
+    /** @param {Message & { copy: number }} message */
     const listener = (message) => {
-      const { copy, discarded } = message;
-      if (copy === undefined ? discarded : copy > this.number) onDiscard();
-      else if ((copy ?? 0) === this.number) hear(message);
+      if (message.copy > this.number) onDiscard();
+      else if (message.copy === this.number) hear(message);
       else if (message.unsaved) void this.#sweep();
     };
     return this.#context.device.open(

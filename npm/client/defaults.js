@@ -1,7 +1,7 @@
 // Makes the defaults of a page's documents yield to what the server has, and tells their deltas from those of edits.
 //
-// Release 0.1.5 reads a default as a concurrent write, and may prefer it to the user's value. `ensure` removes the defaults
-// that have yielded, but only where it sees that value. A new device therefore repeats its calls before its first upload.
+// A new device calls `ensure` before it has the document. If a record there has replaced another, the default of one of its
+// fields does not reach it. The device therefore repeats its calls after loading, which also removes the defaults that have yielded.
 import { decodeNamed } from "../lib/named.js";
 import { Parts } from "../lib/parts.js";
 

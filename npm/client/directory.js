@@ -13,7 +13,7 @@ import { deserialize, serialize } from "node:v8";
 /** How often a group is read again because another process has replaced its files meanwhile. */
 const MAX_READS = 100;
 
-/** The file in a group's directory that has the group's name. An earlier release did not write it. */
+/** The file in a group's directory that has the group's name. A stored group can lack it. */
 const NAME = ".group";
 
 /** @implements {Storage} */

@@ -2,7 +2,7 @@
 import { QuipuError } from "./errors.js";
 import { KINDS, MAX_SOURCES } from "./http-events.js";
 import { Task } from "./task.js";
-import { View, includes, lacksViews } from "./views.js";
+import { View, includes } from "./views.js";
 
 /** @import { Connection } from "./connection.js" */
 /** @import { Keys, Notice } from "./link.js" */
@@ -50,8 +50,6 @@ export class Events {
   #unchecked = new Set();
   /** @type {WeakMap<Watcher, View>} */
   #views = new WeakMap();
-  /** False if the site runs an earlier release, which sends whole values. */
-  #hasViews = true;
   /** @type {Stream} */
   #stream = { startedAt: Date.now() };
   #delay = BATCH_DELAY_MS;
@@ -108,7 +106,7 @@ export class Events {
    */
   checkSelection(key) {
     const watcher = this.#watchers.get(`key=${key}`);
-    if (!watcher || !this.#hasViews) return;
+    if (!watcher) return;
     this.#unchecked.add(watcher);
     this.#sender.schedule();
   }
@@ -165,11 +163,6 @@ export class Events {
       await this.#unwatch();
       await this.#watch(stream);
     } catch (error) {
-      if (this.#hasViews && lacksViews(String(error))) {
-        this.#hasViews = false;
-        return true;
-      }
-
       this.#connection.reportRefusal(error);
       // The keys that the site already has go on, unless it has no valid token.
       if (!(error instanceof QuipuError && error.status === 429)) this.#setOnline(false);
@@ -211,7 +204,7 @@ export class Events {
     /** @type {Map<Watcher, Selection>} */
     const selections = new Map();
     for (const watcher of new Set([...added, ...this.#unchecked])) {
-      const needed = this.#hasViews && watcher.selection?.();
+      const needed = watcher.selection?.();
       if (needed && (added.has(watcher) || !includes(this.#selections.get(watcher), needed))) selections.set(watcher, needed);
       else this.#unchecked.delete(watcher);
     }
@@ -231,7 +224,6 @@ export class Events {
     this.#added = new Map(this.#watchers);
     this.#removed.clear();
     this.#sources = [];
-    if ("closed" in notice) this.#hasViews = true;
     this.online = false;
     // The site may have changed, also while the client was offline.
     this.#onStatus(false);

@@ -4,7 +4,7 @@
 // fixed, so each change opens a new stream. That one continues each state at its cursor, and so costs no
 // further request.
 import { claimsOf } from "./credentials.js";
-import { fitting, lacksViews } from "./views.js";
+import { fitting } from "./views.js";
 
 /** @import { Fetch } from "./http.js" */
 /** @import { Keys, Receiver, Request } from "./link.js" */
@@ -43,10 +43,6 @@ export class EventStreams {
   #receiver;
   /** @type {Map<number, Reader>} */
   #readers = new Map();
-  /** False once an earlier release of the server has refused the field `cursors`. */
-  #hasCursors = true;
-  /** The same for the field `collections`. */
-  #hasViews = true;
 
   /**
    * @param {Fetch} fetch
@@ -168,8 +164,8 @@ export class EventStreams {
    */
   async #read(stream, controller) {
     const readers = [...stream.readers];
-    const cursors = this.#hasCursors ? commonCursors(readers) : undefined;
-    const selections = this.#hasViews ? commonSelections(readers) : [];
+    const cursors = commonCursors(readers);
+    const selections = commonSelections(readers);
     const collections = selections.length > 0 ? Object.fromEntries(selections) : undefined;
     // Proxies limit an address to a few kilobytes, so the keys are in the body.
     const body = { ...union(readers), client: this.#clientId, cursors, collections };
@@ -193,13 +189,7 @@ export class EventStreams {
     stream.controller = undefined;
     stream.isOpen = false;
 
-    if (collections && lacksViews(response.body)) {
-      this.#hasViews = false;
-      this.#reopen(stream);
-    } else if (response.status === 400 && cursors) {
-      this.#hasCursors = false;
-      this.#reopen(stream);
-    } else if (response.status >= 300) {
+    if (response.status >= 300) {
       this.#refuse(stream, response);
     } else if (Date.now() - openedAt > STABLE_AFTER_MS) {
       for (const { channel } of stream.readers) this.#receiver.deliver(channel, { watch: "expired" });

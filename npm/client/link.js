@@ -150,8 +150,7 @@ class Link {
     const Socket = await webSocket();
     let socket = Socket && (await openSocket(Socket, site, signal));
 
-    // A browser does not tell why a WebSocket has failed. If the site is up and it fails again, a proxy or
-    // an earlier release of the server refuses it.
+    // A browser does not tell why a WebSocket has failed. If the site is up and it fails again, a proxy refuses it.
     if (Socket && !socket) {
       await probe(site, signal);
       socket = await openSocket(Socket, site, signal);
@@ -172,7 +171,7 @@ class Link {
 
   /**
    * Ends the link once a WebSocket opens, so that its clients reconnect with one. The refusal may have been
-   * temporary: the site may have been restarting, or it has been upgraded since.
+   * temporary: the site may have been restarting.
    *
    * @param {typeof WebSocket} Socket
    * @param {string} site

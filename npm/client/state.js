@@ -583,13 +583,7 @@ export class StateSync {
    * @param {boolean} mayBeMissing true if the site may lack the key
    */
   async #upload(delta, mayBeMissing) {
-    try {
-      if (mayBeMissing) await this.#post("post", { delta: this.#emptyDelta(), create: true });
-    } catch (error) {
-      // An earlier release of the server does not know `create`.
-      if (!isRefusal(error) || error.status !== 400) throw error;
-    }
-
+    if (mayBeMissing) await this.#post("post", { delta: this.#emptyDelta(), create: true });
     await this.#storingRemote;
     await this.#post("delta", { delta });
   }

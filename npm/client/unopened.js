@@ -25,7 +25,7 @@ const MAX_BATCH_DELTAS = 500;
 const MAX_BATCH_BYTES = 40_000;
 
 export class UnopenedStates {
-  /** The number of states with waiting changes whose keys an earlier release has not stored. */
+  /** The number of states with waiting changes whose keys are not in the storage. */
   unnamed = 0;
   #context;
   #isLoaded = false;

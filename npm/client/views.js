@@ -64,13 +64,6 @@ export function includes(selection, other) {
 }
 
 /**
- * Returns true for the error with which an earlier release of the server refuses selections.
- *
- * @param {string} message
- */
-export const lacksViews = (message) => message.includes("unknown field `collections`");
-
-/**
  * Applies a JSON merge patch (RFC 7396). It uses a `Map`, because a member can be named `__proto__`.
  *
  * @param {Record<string, any>} object

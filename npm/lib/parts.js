@@ -155,8 +155,7 @@ function encodeParts(parts, encode) {
 }
 
 /**
- * Keeps a copy of a part that cannot be merged without its class. The longest copy comes first, because release 0.1.5
- * reads no other.
+ * Keeps a copy of a part that cannot be merged without its class.
  *
  * @param {Map<string, Uint8Array[]>} unknown
  * @param {string} key
@@ -166,7 +165,6 @@ function keepCopy(unknown, key, bytes) {
   const copies = unknown.get(key) ?? [];
   if (copies.some((copy) => copy.length === bytes.length && compare(copy, bytes) === 0)) return;
 
-  const index = bytes.length > (copies[0]?.length ?? 0) ? 0 : copies.length;
-  copies.splice(index, 0, Uint8Array.from(bytes));
+  copies.push(Uint8Array.from(bytes));
   unknown.set(key, copies);
 }

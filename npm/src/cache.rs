@@ -187,8 +187,7 @@ fn update_items(
 
 /// For each new item, the index of the old item whose value it reuses.
 ///
-/// That is the item with the same id. But a `set` of the list by release 0.1.5 gives all items new ids.
-/// A new item therefore takes a
+/// That is the item with the same id. But a list that is written again has new ids. A new item therefore takes a
 /// removed item with equal content, or else the removed item at its own index.
 fn sources(old: &[(ItemId, Mirror)], new: &[(ItemId, DocumentView<'_>)]) -> Vec<Option<usize>> {
     // Most items follow the same item as before, so only the others are looked up.

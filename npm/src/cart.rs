@@ -118,16 +118,6 @@ impl Cart {
         self.0.change(|cart, id| cart.cancel(id, dot))
     }
 
-    /// Removes an order that was fulfilled or withdrawn, and returns the delta. A late duplicate names it in `overlaps`,
-    /// but is due in full. Throws if there is no such order.
-    ///
-    /// @deprecated Use `fulfil` or `cancel`, which record whether the goods were shipped.
-    pub fn close(&mut self, order: &str) -> Change {
-        let dot = self.find_order(order)?;
-        #[expect(deprecated, reason = "this method is deprecated too")]
-        self.0.change(|cart, id| cart.close(id, dot))
-    }
-
     /// The quantity of a product in the cart.
     pub fn quantity(&self, product: &str) -> f64 {
         self.0.quantity(product) as f64

@@ -124,18 +124,6 @@ impl Document {
         self.change_at(&path, Causal::<quipu_crdt::Document>::remove_item)
     }
 
-    /// Removes a field or an item and returns the delta. Concurrent changes inside it stay, so an item may return with
-    /// only some of its fields.
-    ///
-    /// @deprecated Use `deleteItem`, which leaves no fragment.
-    pub fn delete(
-        &mut self,
-        #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
-    ) -> Change {
-        #[expect(deprecated, reason = "this method is deprecated too")]
-        self.change_at(&path, Causal::<quipu_crdt::Document>::remove)
-    }
-
     /// Sets a path to a counter, by default at 0, and returns the delta. Concurrent increments add up.
     #[wasm_bindgen(js_name = setCounter)]
     pub fn set_counter(

@@ -151,9 +151,8 @@ impl PnCounterMap {
 
 /// Counts by key. A concurrent change of a value wins over the removal of its key.
 ///
-/// It keeps history: each change takes space until its key is removed.
-///
-/// @deprecated Use `PnCounterMap`, which merges in the same way and stays small.
+/// It keeps history: each change takes space until its key is removed. Use it to open stored states of this
+/// class. For new data, use `PnCounterMap`, which merges in the same way and stays small, but has another encoding.
 #[wasm_bindgen]
 pub struct CounterMap(Map<quipu_crdt::ResettableCounter>);
 

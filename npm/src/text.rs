@@ -176,8 +176,7 @@ impl Text {
         Ok(text)
     }
 
-    /// Re-encodes a delta in about 5 bytes less. `join` and `apply` read the result, except in earlier releases of
-    /// this package.
+    /// Re-encodes a delta in about 5 bytes less. `join` and `apply` read the result.
     pub fn shorten(delta: &[u8]) -> Change {
         Ok(wire::decode::<quipu_crdt::Text>(delta)?.encode_short())
     }

@@ -148,9 +148,9 @@ test("two orders of the same lines name each other", () => {
   const [one, other] = laptop.orders;
   assert.deepEqual([one.overlaps, other.overlaps], [[other.id], [one.id]]);
   assert.deepEqual(laptop.orders.map(({ lines }) => lines[0].quantity), [2, 2]);
-  laptop.close(one.id);
+  laptop.cancel(one.id);
   assert.equal(laptop.orders.length, 1);
-  assert.throws(() => laptop.close(one.id), Error);
+  assert.throws(() => laptop.cancel(one.id), Error);
 });
 
 test("documents hold plain values", () => {
@@ -222,7 +222,7 @@ test("the entry for text has this class alone, and its bytes are the same", () =
 const removable = {
   Cart: [(cart) => cart.add("milk"), (cart) => cart.delete("milk")],
   CounterMap: [(map) => map.add("hits", 1), (map) => map.clear()],
-  Document: [(document) => document.set(["list"], ["milk", {}]), (document) => document.delete(["list"])],
+  Document: [(document) => document.set(["list"], ["milk", {}]), (document) => document.deleteItem(["list"])],
   DwFlag: [(flag) => flag.disable(), (flag) => flag.enable()],
   EwFlag: [(flag) => flag.enable(), (flag) => flag.disable()],
   MvRegister: [(register) => register.set("draft"), (register) => register.clear()],

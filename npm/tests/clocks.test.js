@@ -52,7 +52,7 @@ test("an early event counts once when it is due", () => {
 
   assert.deepEqual([right.join(delta), right.join(delta)], [true, false]);
   assert.deepEqual([right.value, right.early, right.at(NOON + 15_000)], [3, 1, 4]);
-  assert.deepEqual(right.encode(), own, "a reader of an earlier release must not get the event yet");
+  assert.deepEqual(right.encode(), own, "a peer must not get the event yet");
   ahead(15_000, () => assert.deepEqual([right.value, right.early, right.join(delta), right.value], [4, 0, false, 4]));
 });
 

@@ -62,13 +62,12 @@ test("a write without the counter, or to its own place, replaces it", () => {
   assert.throws(() => alice.increment(["board", "cards", 1, "likes"]), /only a counter/);
 });
 
-test("a copy is written to an object that only a concurrent like has kept", () => {
-  const [alice, bob] = boards();
-  alice.delete(["board"]);
-  alice.join(bob.increment(["board", "cards", 1, "likes"]));
+test("a copy is written to an object of which only a like has arrived", () => {
+  const [, bob] = boards();
+  const like = bob.increment(["board", "cards", 1, "likes"]);
   for (const board of [{ cards: [{ votes: 1 }] }, { cards: [] }]) {
     const carol = new Document("carol");
-    carol.join(alice.encode());
+    carol.join(like);
     carol.set(["board"], board);
     assert.deepEqual(carol.value, { board });
   }

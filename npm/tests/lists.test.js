@@ -60,7 +60,6 @@ test("the cached value equals a full read after any changes, in any order of del
         () => here.insert(path, value),
         () => here.move(path, random(3)),
         () => here.deleteItem(path),
-        () => here.delete(path),
         () => here.setCounter(path),
         () => here.increment(path),
       ];

@@ -15,15 +15,6 @@ function doubleOrder() {
 /** @param {number} quantity */
 const teas = (quantity) => [{ product: "tea", quantity, notes: [] }];
 
-test("a late order overlaps a closed one, and is due in full because that may have been withdrawn", () => {
-  const { backEnd, first, late } = doubleOrder();
-  backEnd.close(first.id);
-  backEnd.join(late);
-
-  const [{ due, overlaps }] = backEnd.orders;
-  assert.deepEqual([due, overlaps], [teas(3), [first.id]]);
-});
-
 test("a late order overlaps a fulfilled one, and is due only the difference", () => {
   const { backEnd, first, late } = doubleOrder();
   backEnd.fulfil(first);

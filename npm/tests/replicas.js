@@ -26,7 +26,6 @@ export const types = {
     remove: (cart, product) => cart.delete(product),
     note: (cart, product, note) => cart.setNote(product, note),
     checkout: (cart) => cart.checkout(),
-    close: (cart, index) => cart.close(cart.orders[index % cart.orders.length].id),
     fulfil: (cart, index) => cart.fulfil(cart.orders[index % cart.orders.length]),
     cancel: (cart, index) => cart.cancel(cart.orders[index % cart.orders.length].id),
     clear: (cart) => cart.clear(),
@@ -37,7 +36,6 @@ export const types = {
     ensure: (document, at, value) =>
       value === "counter" ? document.ensureCounter(path(at)) : document.ensure(path(at), JSON.parse(value)),
     insert: (document, at, value) => document.insert(path(at), JSON.parse(value)),
-    remove: (document, at) => document.delete(path(at)),
     "remove-item": (document, at) => document.deleteItem(path(at)),
     move: (document, at, to) => document.move(path(at), Number(to)),
     "set-timed": (document, at, value, now) => document.setTimed(path(at), JSON.parse(value), Number(now)),
@@ -86,9 +84,9 @@ export const types = {
 export const commands = {
   "amount-counter": ["add 12.34", "add -2"],
   "bounded-counter": ["increment 10", "decrement 3", "give b@2 2"],
-  "cart": ["add milk 2", "add tea 1", "set milk 5", "remove milk", "note tea green", "checkout", "close 0"],
+  "cart": ["add milk 2", "add tea 1", "set milk 5", "remove milk", "note tea green", "checkout", "cancel 0"],
   "document": ['set title "Shopping"', "set list []", 'insert list.0 "milk"', 'insert list.1 {"a":[1,2.5,null,true]}',
-    "remove list.0", "set visits counter", "increment visits 2", "remove list"],
+    "remove-item list.0", "set visits counter", "increment visits 2", "remove-item list"],
   "dw-flag": ["enable", "disable"],
   "ew-flag": ["enable", "disable"],
   "g-counter": ["increment 1", "increment 300"],

@@ -186,9 +186,6 @@ pub use iter::Iter;
 pub use lattice::Lattice;
 #[doc(hidden)]
 pub use maps::composed::Composed;
-#[doc(hidden)]
-#[expect(deprecated, reason = "the macros use it to warn")]
-pub use maps::composed::struct_encoded_by_position;
 pub use maps::nested::{Nested, NestedError};
 pub use maps::or_map::{Deletable, OrMap};
 pub use overflow::Overflow;

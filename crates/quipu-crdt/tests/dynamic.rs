@@ -338,16 +338,13 @@ fn only_the_visible_characters_count_as_deleted_by_a_delta() {
 }
 
 #[test]
-fn counts_by_key_are_an_object_that_needs_revision_2() {
+fn counts_by_key_are_an_object() {
     let mut map = PnCounterMap::<String>::new();
-    assert_eq!(any(&map).revision(), 2);
-
     map.add(replica("ada"), "home".into(), -3).unwrap();
     map.add(replica("ada"), "gone".into(), 1).unwrap();
     map.remove(replica("ada"), "gone").unwrap();
     let parts = named([("views", &any(&map))]);
     assert_eq!(value(&parts), json!({"views": {"home": -3}}));
-    assert_eq!(parts.revision(), 2);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The envelope of `wire`: the format version and the type tags (*kinds*) in front of a state, and the errors of
 //! decoding.
 
-use quipu_crdt::wire::{DecodeError, Kind, decode, decode_at_most, encode};
+use quipu_crdt::wire::{DecodeError, Kind, decode, encode};
 use quipu_crdt::{
     Cart, Causal, Document, DocumentError, GCounter, HyperLogLog, Json, Lattice, NodeName, OrMap,
     OrSet, Overflow, PnCounter, ReplicaId, ResettableCounter, Text, Versioned, path, text,
@@ -103,22 +103,6 @@ fn an_error_names_the_content_and_its_byte_offset() {
     assert_eq!(
         refused(&[&BYTES[..], &BYTES[..]].concat()),
         DecodeError::Trailing { bytes: BYTES.len() }
-    );
-}
-
-#[test]
-fn input_above_the_size_limit_is_rejected() {
-    let bytes = BYTES.len();
-    assert_eq!(decode_at_most(&BYTES, bytes), Ok(counter()));
-    assert_eq!(decode_at_most(&BYTES, usize::MAX), Ok(counter()));
-    for limit in [0, bytes - 1] {
-        let error = decode_at_most::<GCounter>(&BYTES, limit);
-        assert_eq!(error, Err(DecodeError::TooLarge { bytes, limit }));
-    }
-    assert_eq!(
-        decode_at_most::<PnCounter>(&BYTES, bytes),
-        decode(&BYTES),
-        "and otherwise as without one"
     );
 }
 

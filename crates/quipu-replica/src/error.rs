@@ -47,6 +47,10 @@ pub enum Error {
     #[error("format {0} is unknown to this release of quipu-replica; upgrade it")]
     UnknownFormat(u8),
 
+    /// The peer's messages have format 1, which is not supported. Nothing was changed.
+    #[error("the peer's quipu-replica is older than 0.1.8; upgrade it, which keeps its directory")]
+    OutdatedPeer,
+
     /// The log or the packet is intact, but holds a state that this program cannot read.
     #[error("the data has another type than this replica's state: {0}")]
     WrongType(DecodeError),

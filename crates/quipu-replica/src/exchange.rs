@@ -18,10 +18,10 @@ use crate::state::{Delta, State};
 use crate::transfer::{Accepted, Call, Progress, Responder};
 use crate::turn::Side;
 
-/// The number of times that an exchange may start over. In format 1, each message counts, and four are usual.
+/// The number of times that an exchange may start over.
 const MAX_STARTS: usize = 8;
 
-/// The number of times that a single request of a catch-up is repeated. A peer that keeps failing may not know its format.
+/// The number of times that a single request of a catch-up is repeated. The peer may refuse it for good.
 const MAX_REPEATS: usize = 3;
 
 /// The first pause of a waiting exchange is the longest one, halved this often.
@@ -104,7 +104,7 @@ impl<T: State> Endpoint<T> {
         side: Side,
         next: impl FnOnce(&mut Gossip<T>, Incoming<T>) -> R,
     ) -> Result<R, Error> {
-        let message = Message::decode(bytes, self.limits.format)?;
+        let message = Message::decode(bytes)?;
         let header = message.header;
         if side == Side::Calling || !header.is_greeting() {
             self.dataset.check_peer(message.dataset)?;
@@ -156,7 +156,7 @@ impl<T: State> Exchange<'_, T> {
             let header = response.as_ref().map(|response| response.header);
             their_goal =
                 their_goal.filter(|(session, _)| header.is_some_and(|it| it.from == *session));
-            if their_goal.is_none() || request.format == 1 {
+            if their_goal.is_none() {
                 starts += 1;
             }
 
@@ -193,7 +193,7 @@ impl<T: State> Exchange<'_, T> {
                 None => gossip.begin(last.as_ref()),
             })?;
 
-        let is_repeated = message.header.format > 1 && message.header.is_catching_up();
+        let is_repeated = message.header.is_catching_up();
         let attempt = Attempt {
             call: Call::new(message.bytes, self.endpoint.limits.part_bytes)?,
             repeats: if is_repeated { MAX_REPEATS } else { 0 },

@@ -100,10 +100,9 @@ mod tests {
     type Counts = PnCounterMap<String>;
 
     /// Returns a log, a state, and the messages and packets of an exchange with the session of [`check`].
-    fn valid_inputs(format: u8) -> Vec<Vec<u8>> {
+    fn valid_inputs() -> Vec<Vec<u8>> {
         let limits = Limits {
             piece_bytes: 1,
-            format,
             ..Limits::default()
         };
         let mut sides =
@@ -133,7 +132,7 @@ mod tests {
 
     #[test]
     fn mutated_input_is_refused_or_stored() {
-        let inputs = [valid_inputs(1), valid_inputs(2)].concat();
+        let inputs = valid_inputs();
         for seed in seeds(1000) {
             let mut rng = Rng::with_seed(seed);
             let mut input = rng.choice(&inputs).unwrap().clone();

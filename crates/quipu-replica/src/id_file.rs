@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Numbers have 8 bytes, lowest first. The checksum also covers the incarnation and the digest, so a pending write counts
-//! only once they are written. Release 0.1.7 writes none, and ignores it.
+//! only once they are written. A file can end without one.
 
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File};

@@ -43,7 +43,7 @@
 //! - `exchange.rs`: the calling and the answering side. `transfer.rs`: messages in packets of a limited size.
 //! - `storage.rs`: the order of writes, and the choice of the ID. `log.rs`: the format of the file.
 //! - `dataset.rs`: the name of the data. `cache.rs`, `lock.rs`: bounded tables, and locks.
-//! - `fuzz.rs`: the checks of the decoders.
+//! - `fuzz.rs`: the checks of the decoders. `recorded_exchanges.rs`: a test that the messages stay the same.
 
 mod cache;
 mod catch_up;
@@ -65,6 +65,8 @@ mod log;
 mod memory_disk;
 mod message;
 mod options;
+#[cfg(test)]
+mod recorded_exchanges;
 mod replica;
 #[cfg(test)]
 mod simulation;

@@ -5,14 +5,11 @@ use std::time::Duration;
 /// The maximum size of a request or a reply: 1 MiB. More changes than that travel in several requests.
 pub const MAX_PACKET_BYTES: usize = 1 << 20;
 
-/// The maximum size of all packets of one message. It matters for a value that cannot be split, and for release 0.1.7.
+/// The maximum size of all packets of one message. It matters for a value that cannot be split.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 1 << 30;
 
 /// The number of unfinished transfers and catch-ups that a replica keeps.
 pub(crate) const MAX_TRANSFERS: usize = 32;
-
-/// The newest format of messages.
-pub(crate) const MESSAGE_FORMAT: u8 = 2;
 
 /// The limits that the simulation lowers, so that a short run reaches them.
 #[derive(Clone, Copy, Debug)]
@@ -33,8 +30,6 @@ pub(crate) struct Limits {
     pub(crate) messages: usize,
     /// The longest pause of an exchange that waits for another one.
     pub(crate) pause: Duration,
-    /// The newest format of messages that the replica uses. With 1, it behaves like release 0.1.7.
-    pub(crate) format: u8,
 }
 
 impl Default for Limits {
@@ -48,7 +43,6 @@ impl Default for Limits {
             peers: 4096,
             messages: 10_000,
             pause: Duration::from_millis(200),
-            format: MESSAGE_FORMAT,
         }
     }
 }

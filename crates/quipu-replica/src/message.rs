@@ -1,14 +1,16 @@
 //! The format of messages. Requests and replies have the same one.
 //!
-//! Format 1 is a [`Base`] as postcard writes it. Format 2 appends an [`Extension`], which release 0.1.7 would refuse. So a
-//! replica first sends format 1, and names its newest format in a byte that this release ignores. Such a *greeting*
-//! only asks who answers.
+//! A message is a [`Base`] and an [`Extension`], as postcard writes them. The first message to a peer is a *greeting*: it
+//! only asks who answers, and has no extension.
 
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use crate::delta_log::{Position, Session};
 use crate::error::Error;
+
+/// The format of messages.
+const FORMAT: u8 = 2;
 
 /// The bits of [`Base::number`] below the sender's newest format.
 const NUMBER_BITS: u32 = 56;
@@ -25,8 +27,6 @@ pub(crate) struct Message<'a> {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Header {
-    /// The format that both sides know, as far as the sender can tell.
-    pub(crate) format: u8,
     pub(crate) from: Session,
     /// The session for which the receipt, the changes and the number of a piece are meant. Any other one ignores them.
     pub(crate) to: Option<Session>,
@@ -66,7 +66,7 @@ pub(crate) enum Ask {
 struct Base<'a> {
     from: Session,
     to: Option<Session>,
-    /// Its highest byte is the sender's newest format, or 0 for format 1.
+    /// Its highest byte is the sender's newest format.
     #[serde(with = "postcard::fixint::le")]
     number: u64,
     receipt: Option<Position>,
@@ -97,45 +97,41 @@ impl Header {
 
     /// True if the message only asks who answers. It names no set of data.
     pub(crate) fn is_greeting(&self) -> bool {
-        self.format > 1 && self.to.is_none()
+        self.to.is_none()
     }
 }
 
 impl<'a> Message<'a> {
-    /// Decodes a message at a replica whose newest format is `newest`.
-    pub(crate) fn decode(bytes: &'a [u8], newest: u8) -> Result<Self, Error> {
+    pub(crate) fn decode(bytes: &'a [u8]) -> Result<Self, Error> {
         let (base, rest) =
             postcard::take_from_bytes::<Base>(bytes).map_err(|_| Error::Malformed)?;
-        let format = base.number.to_be_bytes()[0].clamp(1, newest);
+        if base.number >> NUMBER_BITS < u64::from(FORMAT) {
+            return Err(Error::OutdatedPeer);
+        }
+        if rest.is_empty() {
+            return Ok(Self::greeting(&base));
+        }
 
-        let extension = match (format, rest) {
-            (1, []) => Extension::implied_by(&base),
-            (_, []) => return Ok(Self::greeting(&base, format)),
-            (2, _) if base.to.is_some() => match postcard::take_from_bytes(rest) {
-                Ok((extension, [])) => extension,
-                _ => return Err(Error::Malformed),
-            },
-            _ => return Err(Error::Malformed),
-        };
-        Ok(Self::of(&base, &extension, format))
+        match postcard::take_from_bytes(rest) {
+            Ok((extension, [])) if base.to.is_some() => Ok(Self::of(&base, &extension)),
+            _ => Err(Error::Malformed),
+        }
     }
 
-    /// Encodes the message of a replica whose newest format is `newest`.
-    pub(crate) fn encode(&self, newest: u8) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let header = &self.header;
         let has_changes = matches!(header.offer, Offer::Changes { .. }) || !self.changes.is_empty();
-        let announced = if newest == 1 { 0 } else { newest };
         let base = Base {
             from: header.from,
             to: header.to,
-            number: u64::from(announced) << NUMBER_BITS | header.number,
+            number: u64::from(FORMAT) << NUMBER_BITS | header.number,
             receipt: header.receipt,
             head: header.head,
             changes: has_changes.then_some(Bytes::new(self.changes)),
             version: (header.ask == Some(Ask::CatchUp)).then_some(Bytes::new(self.version)),
         };
 
-        let encoded = if header.format == 1 {
+        let encoded = if header.is_greeting() {
             postcard::to_allocvec(&base)
         } else {
             let extension = Extension {
@@ -148,8 +144,8 @@ impl<'a> Message<'a> {
         encoded.expect("numbers and bytes are always written")
     }
 
-    /// Keeps only the sender of a message. It may have been meant for a replica of release 0.1.7.
-    fn greeting(base: &Base, format: u8) -> Self {
+    /// Keeps only the sender of a message without an extension. It names no set of data, so its changes must not count.
+    fn greeting(base: &Base) -> Self {
         let base = Base {
             to: None,
             receipt: None,
@@ -157,13 +153,17 @@ impl<'a> Message<'a> {
             version: None,
             ..*base
         };
-        Self::of(&base, &Extension::implied_by(&base), format)
+        let extension = Extension {
+            dataset: None,
+            offer: Offer::NeedsVersion { is_large: false },
+            ask: None,
+        };
+        Self::of(&base, &extension)
     }
 
-    fn of(base: &Base<'a>, extension: &Extension<'a>, format: u8) -> Self {
+    fn of(base: &Base<'a>, extension: &Extension<'a>) -> Self {
         Self {
             header: Header {
-                format,
                 from: base.from,
                 to: base.to,
                 number: base.number % (1 << NUMBER_BITS),
@@ -175,20 +175,6 @@ impl<'a> Message<'a> {
             dataset: extension.dataset,
             changes: base.changes.map_or(&[], |bytes| bytes),
             version: base.version.map_or(&[], |bytes| bytes),
-        }
-    }
-}
-
-impl Extension<'_> {
-    /// The meaning of a message of format 1.
-    fn implied_by(base: &Base) -> Self {
-        Self {
-            dataset: None,
-            offer: match base.changes {
-                Some(_) => Offer::Changes { up_to: base.head },
-                None => Offer::NeedsVersion { is_large: false },
-            },
-            ask: base.version.map(|_| Ask::CatchUp),
         }
     }
 }

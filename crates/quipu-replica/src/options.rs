@@ -33,14 +33,13 @@ impl ReplicaOptions {
     /// Names the set of data that all peers share, such as `"shop"`. The replica refuses a directory or a peer with
     /// another name, so that a wrong path or address cannot merge two services.
     ///
-    /// A directory without a name gets this one, and keeps it for good. Release 0.1.7 cannot open it afterwards.
+    /// A directory without a name gets this one, and keeps it for good.
     pub fn dataset(&mut self, name: &str) -> &mut Self {
         self.dataset.name = Some(name.into());
         self
     }
 
-    /// Chooses whether a replica with a [name](Self::dataset) synchronizes with peers that have none, such as those of
-    /// release 0.1.7.
+    /// Chooses whether a replica with a [name](Self::dataset) synchronizes with peers that have none.
     ///
     /// By default, it does so only if its directory was in use before it got the name. A rolling deploy can therefore
     /// introduce a name. Pass `false` once all peers have it.

@@ -72,15 +72,6 @@ impl<T: State> Replica<T> {
         ReplicaOptions::new().open(directory, name)
     }
 
-    /// Like [`open`](Self::open), with the [ID file](ReplicaOptions::id_file) at a path of your choice.
-    pub fn open_with_id_file(
-        directory: impl AsRef<Path>,
-        name: &str,
-        id_file: impl AsRef<Path>,
-    ) -> Result<Self, Error> {
-        ReplicaOptions::new().id_file(id_file).open(directory, name)
-    }
-
     /// Opens a replica. The incarnation of `fresh_id` must be new among all replicas.
     pub(crate) fn on_disk(
         disk: Box<dyn Disk>,
@@ -200,9 +191,9 @@ impl<T: State> Replica<T> {
     /// **Authenticate the caller first.** A peer can read and change the whole state.
     ///
     /// # Errors
-    /// [`Error::Malformed`], [`Error::TooLarge`], [`Error::OtherDataset`], [`Error::WrongType`], [`Error::UnknownField`] or
-    /// [`Error::UnknownFormat`] for a bad request, which changes nothing. The call also fails if the disk has no room for
-    /// the peer's changes, or if the replica has [stopped](Error::Stopped).
+    /// [`Error::Malformed`], [`Error::TooLarge`], [`Error::OtherDataset`], [`Error::WrongType`], [`Error::UnknownField`],
+    /// [`Error::UnknownFormat`] or [`Error::OutdatedPeer`] for a bad request, which changes nothing. The call also fails if the
+    /// disk has no room for the peer's changes, or if the replica has [stopped](Error::Stopped).
     pub fn answer(&self, request: &[u8]) -> Result<Vec<u8>, Error> {
         self.endpoint.answer(request)
     }

@@ -4,8 +4,7 @@
 //! which updates it has, and one that counts twice sets an odd bit. No lock is held during a request, so the network runs
 //! other steps in the middle of an exchange.
 //!
-//! Disks crash, fill up and are restored. Requests time out and are repeated. In some runs, each start picks one of the
-//! two formats of messages, as during a rolling deploy and its rollback.
+//! Disks crash, fill up and are restored. Requests time out and are repeated.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -23,9 +22,6 @@ use crate::replica::Replica;
 const NODES: usize = 3;
 const STEPS: usize = 150;
 const KEYS: u32 = 12;
-
-/// The number of exchanges that may fail after a peer's rollback, because they use the newer format.
-const MAX_STALE_EXCHANGES: usize = 5;
 
 type Counted = (PnCounterMap<u32>, GSet<u32>);
 type Updates = BTreeSet<(u32, Field)>;
@@ -68,7 +64,6 @@ struct Simulation {
     rng: Rng,
     limits: Limits,
     dataset: Dataset,
-    has_mixed_formats: bool,
     /// One in this many packets is lost or comes too late.
     timeout_odds: usize,
     nodes: [Node; NODES],
@@ -97,16 +92,14 @@ impl Simulation {
         };
         let timeout_odds = pick([6, 20, 100]);
 
-        let has_mixed_formats = seed % 2 == 1;
         let dataset = Dataset {
-            name: (!has_mixed_formats).then(|| "counts".into()),
+            name: seed.is_multiple_of(2).then(|| "counts".into()),
             accepts_unnamed: None,
         };
         Self {
             rng,
             limits,
             dataset,
-            has_mixed_formats,
             timeout_odds,
             nodes: Default::default(),
             backups: vec![Backup::default()],
@@ -161,14 +154,9 @@ impl Simulation {
 
         // All nodes have one name, as the copies of a container do.
         let id = ReplicaId::new(NodeName::new("n"), self.rng.u64(..));
-        let mut limits = self.limits;
-        if self.has_mixed_formats {
-            limits.format = self.rng.u8(1..=2);
-        }
-
         let disk = self.nodes[node].disk.clone();
         let has_log = disk.files().log.is_some();
-        match Replica::on_disk(Box::new(disk), id, self.dataset.clone(), limits) {
+        match Replica::on_disk(Box::new(disk), id, self.dataset.clone(), self.limits) {
             Ok(replica) => {
                 let node = &mut self.nodes[node];
                 assert!(node.id.is_none_or(|id| id == replica.id()), "an ID is lost");
@@ -360,10 +348,9 @@ impl Simulation {
             self.update(node, replica);
         }
 
-        let attempts = 1 + MAX_STALE_EXCHANGES * usize::from(self.has_mixed_formats);
         for peer in (1..NODES).chain(1..NODES) {
             let send = |request: &[u8]| replicas[peer].answer(request);
-            assert!((0..attempts).any(|_| replicas[0].sync_with(&peer.to_string(), send).is_ok()));
+            replicas[0].sync_with(&peer.to_string(), send).unwrap();
         }
 
         let expected = replicas[0].read(Counted::clone).unwrap();

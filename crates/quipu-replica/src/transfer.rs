@@ -1,8 +1,8 @@
 //! Messages of any size, in packets that fit the body limit of an ordinary web server.
 //!
 //! The caller sends the parts of its message, and fetches those of the response. Most messages have one part, and take
-//! one request. The others hold a large value or version, or the whole state for release 0.1.7. A message is identified by its digest, so every request can be repeated, and a transfer can continue
-//! after a lost one.
+//! one request. The others hold a large value or version. A message is identified by its digest, so every request can be
+//! repeated, and a transfer can continue after a lost one.
 //!
 //! A packet is the format number, a [`Packet`] as postcard writes it, and a checksum of both. The checksum of a reply is
 //! seeded with the digest of its request.

@@ -243,7 +243,7 @@ for (const hook of ["useOpen", "useSnapshot", "useValue"]) {
     }, [hook, provider]);
     await shows("1 orders\n\nfalse");
 
-    cart.close(cart.orders[0].id);
+    cart.cancel(cart.orders[0].id);
     settings.join(new Document().set(["color"], "red"));
     await shows("0 orders\n\ntrue");
   });

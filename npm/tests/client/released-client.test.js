@@ -1,4 +1,4 @@
-// The released clients work with today's server, beside today's client. Their code comes from Git.
+// The client of the last release works with today's server, beside today's client. Its code comes from Git.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { symlinkSync, writeFileSync } from "node:fs";
@@ -10,23 +10,23 @@ import { Site } from "../../../examples/launcher/site.js";
 import { device, eventually, newStorage, tokenFor } from "./support.js";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
-const RELEASES = ["1318f107", "27baa1b8", "26a15674", "65d6dce7", "6c7f8265"];
+const LAST_RELEASE = "7e23685d";
 
-/** Returns the entry of a released client. It gets today's data types, whose encodings have tests of their own. */
-function releasedClient(commit) {
+/** Returns the entry of the released client. It gets today's data types, whose encodings have tests of their own. */
+function releasedClient() {
   const directory = newStorage();
-  const archive = execFileSync("git", ["archive", commit, "npm/client"], { cwd: ROOT });
+  const archive = execFileSync("git", ["archive", LAST_RELEASE, "npm/client"], { cwd: ROOT });
   execFileSync("tar", ["-x"], { cwd: directory, input: archive });
   symlinkSync(join(ROOT, "npm/lib"), join(directory, "npm/lib"));
   writeFileSync(join(directory, "package.json"), '{ "type": "module" }');
   return import(pathToFileURL(join(directory, "npm/client/node.js")));
 }
 
-async function shareWithRelease(t, commit) {
+test("the client of the last release and a new one share a text, a counter and presence", async (t) => {
   const [paris] = await Site.startCluster(["paris"]);
   const errors = [];
   const token = () => tokenFor({ user: "ada", write: ["*"], seconds: 2 });
-  const old = (await releasedClient(commit)).connect(paris.url, { token, storage: null, onError: (error) => errors.push(error) });
+  const old = (await releasedClient()).connect(paris.url, { token, storage: null, onError: (error) => errors.push(error) });
   t.after(() => Promise.all([old.close(), paris.kill()]));
 
   const open = (client) => Promise.all([client.open("note", Text), client.counter("likes"), client.presence("note")]);
@@ -42,8 +42,4 @@ async function shareWithRelease(t, commit) {
   await eventually(shown, [["ab", 2, [1]], ["ab", 2, [0]]]);
   await old.sync();
   assert.deepEqual(errors, []);
-}
-
-for (const commit of RELEASES) {
-  test(`the client of ${commit} and a new one share a text, a counter and presence`, (t) => shareWithRelease(t, commit));
-}
+});

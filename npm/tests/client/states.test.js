@@ -63,7 +63,23 @@ describe("states", { concurrency: true }, () => {
       }
     });
 
-    test(`the defaults of a ${name} that have yielded never leave a new device, so release 0.1.5 cannot show them`, async (t) => {
+    test(`a new device applies the default of a field to a record that has replaced another in a ${name}`, async (t) => {
+      const key = `replaced:${name}`;
+      const first = device(t, paris);
+      const theirs = await first.open(key, schema);
+      for (const id of [1, 2]) (theirs.settings ?? theirs).set(["user"], { id });
+      await first.sync();
+
+      const second = device(t, paris);
+      const ours = await second.open(key, schema);
+      (ours.settings ?? ours).ensure(["user"], {});
+      (ours.settings ?? ours).ensure(["user", "theme"], "dark");
+      assert.ok(!ours.loaded);
+      await second.sync();
+      assert.deepEqual((ours.settings ?? ours).value, { user: { id: 2, theme: "dark" } });
+    });
+
+    test(`the defaults of a ${name} that have yielded never leave a new device`, async (t) => {
       const key = `defaults:${name}`;
       const first = device(t, paris);
       const theirs = await first.open(key, schema);

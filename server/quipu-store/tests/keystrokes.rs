@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use cap::Cap;
 use fastrand::Rng;
-use quipu_crdt::text::{Offset, Unit};
+use quipu_crdt::text::{Offset, OffsetUnit};
 use quipu_crdt::{Causal, NodeName, OrSet, ReplicaId, Text, wire};
 use quipu_store::{Database, FORMAT, Replies, Reply, Store, execute};
 
@@ -94,7 +94,7 @@ impl Book {
 
     /// Inserts random characters at a random position of the editor's copy, and returns the delta.
     fn insert(&mut self, characters: usize) -> Vec<u8> {
-        let at = self.rng.usize(..=self.text.len(Unit::Chars));
+        let at = self.rng.usize(..=self.text.len(OffsetUnit::Chars));
         self.insert_at(at, characters)
     }
 

@@ -1,12 +1,12 @@
 //! Records in a line that have no effect on its quantity, and their encoding.
 //!
-//! Release 0.1.5 must read and relay them, and rejects new fields. So an annotation is stored as a decrement that has
+//! The encoding of a line has no field for them. An annotation is stored as a decrement that has
 //! seen only dots of a [reserved](RESERVED) node. Such a decrement takes no units. The incarnations of these dots count
 //! from 1, and each counter holds a byte 1 and then up to seven bytes of the annotation, in big-endian order.
 //!
 //! ```text
 //! annotation   0, origins: dots, settings: dots | status, receipt
-//! status       1: ordered | 2: shipped | 3: cancelled, which release 0.1.6 relays and ignores
+//! status       1: ordered | 2: shipped | 3: cancelled
 //! receipt      order: span, number, known: dots, list of lots
 //! lot          units, list of (span, units for each dot)
 //! dots         list of spans

@@ -81,9 +81,6 @@ use crate::{
 /// The oldest stands for all before it, with one entry for each replica. It also keeps those of the last 4 cancelled orders.
 ///
 /// # Limits
-/// Releases before 0.1.5 cannot decode a cart with a decrement, a replaced quantity or a receipt. Release 0.1.5 erases
-/// the receipts that it has seen when it sets, removes or orders.
-///
 /// Prices and stock are left out: see [`Amount`](crate::Amount) and
 /// [`BoundedCounter`](crate::BoundedCounter).
 ///
@@ -253,7 +250,7 @@ impl<K: Clone + Ord> Cart<K> {
         Ok(Self { lines, orders })
     }
 
-    /// Like [`Cart::checkout`], but writes only the order, as earlier releases do. A duplicate is still recognized. If
+    /// Like [`Cart::checkout`], but writes only the order, under a single dot. A duplicate is still recognized. If
     /// both orders are of this kind, all products that they have in common count as duplicates.
     ///
     /// # Errors
@@ -325,12 +322,6 @@ impl<K: Clone + Ord> Cart<K> {
     /// The open orders, each under the dot of its checkout, in the order of dots.
     pub fn orders(&self) -> impl Iterator<Item = (Dot, &Order<K>)> + '_ {
         self.orders.iter()
-    }
-
-    /// True if a line holds a decrement, or an annotation, which is stored like one.
-    #[cfg(feature = "dynamic")]
-    pub(crate) fn has_decrements(&self) -> bool {
-        self.lines.values().any(Line::has_decrements)
     }
 
     /// The dots of the products in the cart, without orders and receipts.
@@ -506,19 +497,6 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
     /// As for [`Cart::checkout`].
     pub fn checkout(&mut self, replica: ReplicaId) -> Result<Self, CartError> {
         self.change_unchecked(replica, Cart::checkout)
-    }
-
-    /// Removes an order that was fulfilled or withdrawn, and returns the delta.
-    ///
-    /// # Errors
-    /// As for [`Cart::close`].
-    #[deprecated(
-        since = "0.1.6",
-        note = "use `fulfil` or `cancel`, which record whether the goods were shipped"
-    )]
-    pub fn close(&mut self, replica: ReplicaId, order: Dot) -> Result<Self, CartError> {
-        #[expect(deprecated, reason = "the same method of the store")]
-        self.change_unchecked(replica, |cart, writer| cart.close(writer, order))
     }
 }
 

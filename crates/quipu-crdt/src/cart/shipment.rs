@@ -70,9 +70,7 @@ impl<K: Clone + Ord> Cart<K> {
         let rest = self.back_order(order, shipment);
 
         let (result, dots) = writer.part(|writer| {
-            self.replace_by_receipts(writer, id, Status::Shipped, |line| {
-                shipment.units_of(&line.product)
-            })?;
+            self.replace_by_receipts(writer, shipment)?;
             if let Some((order, goods)) = rest {
                 let id = writer.dot()?;
                 self.orders.insert(id, order);
@@ -116,21 +114,6 @@ impl<K: Clone + Ord> Cart<K> {
         let open = self.orders().map(|(id, _)| id);
         open.chain(cancelled.map(|(_, receipt)| receipt.order))
             .find(|id| id.to_string() == name)
-    }
-
-    /// Removes an order that was fulfilled or withdrawn, and returns the delta.
-    ///
-    /// The cart does not learn which of the two it was. So a late duplicate names the order in its
-    /// [`overlaps`](Shipment::overlaps), but is due in full.
-    ///
-    /// # Errors
-    /// As for [`Cart::fulfil`].
-    #[deprecated(
-        since = "0.1.6",
-        note = "use `fulfil` or `cancel`, which record whether the goods were shipped"
-    )]
-    pub fn close(&mut self, writer: &mut Writer<'_>, order: Dot) -> Result<Self, CartError> {
-        self.replace_by_receipts(writer, order, Status::Ordered, |line| Some(line.quantity))
     }
 
     /// The goods to ship for each of the open [`orders`](Cart::orders). Goods that two devices have ordered are due once.
@@ -207,20 +190,19 @@ impl<K: Clone + Ord> Cart<K> {
         shipments
     }
 
-    /// Removes an order, records `units` of each of its lines in a receipt, and returns the delta.
+    /// Removes an order, records the shipped units of each of its lines in a receipt, and returns the delta.
     fn replace_by_receipts(
         &mut self,
         writer: &mut Writer<'_>,
-        id: Dot,
-        status: Status,
-        units: impl Fn(&OrderLine<K>) -> Option<u128>,
+        shipment: &Shipment<K>,
     ) -> Result<Self, CartError> {
+        let id = shipment.order;
         let order = self.orders.get(id).ok_or(CartError::NoSuchOrder)?;
         let known = self.open_overlaps(id, order);
 
         let mut recorded = Vec::new();
         for line in &order.lines {
-            if let Some(units) = units(line) {
+            if let Some(units) = shipment.units_of(&line.product) {
                 let ledger = self.ledger(&line.product);
                 let goods = ledger.ordered(id, order, line);
                 recorded.push((line.product.clone(), goods.select(units, &ledger.sources)));
@@ -229,7 +211,7 @@ impl<K: Clone + Ord> Cart<K> {
 
         writer.reserve(Line::DOTS_PER_RECEIPT * recorded.len() as u64)?;
         self.remove_order(writer, id);
-        self.add_receipts(writer, id, status, recorded, &known)
+        self.add_receipts(writer, id, Status::Shipped, recorded, &known)
     }
 
     /// Removes an open order and its receipts, and returns their goods.
@@ -436,7 +418,7 @@ struct Ledger {
 }
 
 impl Ledger {
-    /// The goods of an open order's line. An order of an earlier release has no receipt.
+    /// The goods of an open order's line. An order may lack its receipts.
     fn ordered<K>(&self, id: Dot, order: &Order<K>, line: &OrderLine<K>) -> Goods {
         match self.open.binary_search_by_key(&id, |receipt| receipt.order) {
             Ok(at) if self.open[at].goods.units() == line.quantity => self.open[at].goods.clone(),

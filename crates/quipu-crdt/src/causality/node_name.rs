@@ -32,10 +32,6 @@ impl NodeName {
     /// The length up to which a name is stored unchanged, in bytes of UTF-8.
     pub const MAX_BYTES: usize = 16;
 
-    /// The older name of [`Self::MAX_BYTES`].
-    #[deprecated(since = "0.1.5", note = "renamed to `MAX_BYTES`")]
-    pub const BYTES_MAX: usize = Self::MAX_BYTES;
-
     /// Creates a name from `name`: the text itself up to [`NodeName::MAX_BYTES`] bytes, otherwise `~` and 15
     /// digits of its hash. A text with a zero byte is always hashed. The text of a name, [`NodeName::as_str`], gives
     /// the same name again.

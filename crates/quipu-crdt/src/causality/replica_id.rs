@@ -108,18 +108,6 @@ impl ReplicaId {
         let high = random >> RANDOM_BITS;
         Self::new(node, low ^ high)
     }
-
-    /// Creates an id without a name from the highest 49 bits of a random number.
-    ///
-    /// [`from_entropy`](Self::from_entropy) gives another id for the same number. A program that has stored the number
-    /// keeps its id by calling this function once more, and storing the id instead.
-    #[deprecated(
-        since = "0.1.6",
-        note = "ignores the lowest 15 bits, so small numbers collide; use `fresh_replica_id!` or `from_entropy` for new ids"
-    )]
-    pub fn from_random(random: u64) -> Self {
-        Self::new(NodeName::new(""), random >> (u64::BITS - RANDOM_BITS))
-    }
 }
 
 /// Creates a [`ReplicaId`] with the given name and a random incarnation. Every call returns a new id.

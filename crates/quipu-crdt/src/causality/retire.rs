@@ -74,13 +74,6 @@ impl<S: DotStore> Causal<S> {
         self.context.forget(ended);
         Ok(())
     }
-
-    /// The older name of [`Self::retire`].
-    #[deprecated(since = "0.1.5", note = "renamed to `retire`")]
-    #[inline]
-    pub fn forget(&mut self, ended: ReplicaId, members: &[Version]) -> Result<(), StillAlive> {
-        self.retire(ended, members)
-    }
 }
 
 /// A replica cannot be forgotten, because something that it wrote is alive at a member. Nothing was changed.

@@ -126,7 +126,7 @@ impl<T> Outline<T> {
 }
 
 /// The last entry in the blocks of a replica whose live dots are all [metadata](DotStore::metadata_dots). Its block is
-/// beyond all dots, so it does not affect the answer to a version, in release 0.1.5 either.
+/// beyond all dots, so it does not affect the answer to a version.
 const ONLY_METADATA: (u64, [u8; 8]) = (u64::MAX / BLOCK + 1, [0; 8]);
 
 /// The version of a causal state: the changes that it has seen, and hashes of those that are alive. It holds

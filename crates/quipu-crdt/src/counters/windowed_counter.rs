@@ -217,11 +217,6 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64>
         self.late.value()
     }
 
-    /// The late events by the replica that received them.
-    pub fn late_by_replica(&self) -> &GCounter {
-        &self.late
-    }
-
     /// The start of the newest bucket, or `None` if no event counts. Events that are older by more than the
     /// lateness are late.
     pub fn watermark(&self) -> Option<u64> {

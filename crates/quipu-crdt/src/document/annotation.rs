@@ -1,8 +1,6 @@
 //! The times and priorities of assignments, and the flags of nodes.
 //!
-//! All are stored as [`Assignment::Time`], so that release 0.1.5 reads and relays them. Priorities and flags use a
-//! reserved range of times. That release ignores a time unless it directly follows an assignment. It therefore ignores
-//! flags, and orders priorities as this release does.
+//! All are stored as [`Assignment::Time`]. Priorities and flags use a reserved range of times.
 
 use core::iter::successors;
 use core::ops::Range;

@@ -18,8 +18,7 @@
 //!
 //! A join cannot know which version came first. A server does, and keeps that one by removing the [`overruled`] dots.
 //!
-//! Release 0.1.5 reads a default as a concurrent write. So `ensure` removes the defaults that have yielded to an ordinary
-//! assignment, including those that have not arrived yet.
+//! `ensure` removes the defaults that have yielded to an ordinary assignment, including those that have not arrived yet.
 
 use alloc::collections::BTreeMap;
 use core::num::NonZeroU64;
@@ -38,7 +37,7 @@ const ITEM: NodeName = name(*b"~item\0\0\0\0\0\0\0\0\0\0\0");
 const FIRST: NonZeroU64 = NonZeroU64::MIN;
 const SECOND: NonZeroU64 = FIRST.saturating_add(1);
 
-/// The entry under a dot that matters only by being alive. Release 0.1.5 ignores it.
+/// The entry under a dot that matters only by being alive.
 const MARK: Assignment = Assignment::Time(0);
 
 /// One version of a default.

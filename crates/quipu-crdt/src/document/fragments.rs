@@ -106,8 +106,7 @@ impl Document {
         Ok(())
     }
 
-    /// Writes the rule of the root to a visible field. Only an empty document uses `spare_key`, because release 0.1.5
-    /// shows a field with nothing but a flag as null.
+    /// Writes the rule of the root to a visible field. Only an empty document uses `spare_key`.
     #[inline]
     pub(super) fn hide_fragments(&mut self, writer: &mut Writer<'_>, spare_key: &str) -> Outcome {
         let visible = self.visible_fields().next();

@@ -179,10 +179,6 @@ impl Document {
     /// The maximum number of steps of a path, and of levels of a document.
     pub const MAX_DEPTH: usize = 32;
 
-    /// The older name of [`Self::MAX_DEPTH`].
-    #[deprecated(since = "0.1.5", note = "renamed to `MAX_DEPTH`")]
-    pub const DEPTH_MAX: usize = Self::MAX_DEPTH;
-
     /// Sets a location and returns the delta. The last key may be new; the rest of the path must exist.
     ///
     /// A changed copy of an object or a list is written as its differences, so concurrent edits of the rest survive.
@@ -273,7 +269,7 @@ impl Document {
     /// Removes a field or a list item, together with concurrent edits in it, and returns the delta. Only a concurrent
     /// `set` that replaces all of it brings it back, and then it is whole.
     ///
-    /// From then on, this rule holds for all removals from this container, including those of [`Document::remove`].
+    /// From then on, this rule holds for all removals from this container.
     ///
     /// # Errors
     /// A [`DocumentError`] that says why; then nothing is changed.
@@ -285,30 +281,9 @@ impl Document {
     ) -> Result<Self, DocumentError> {
         match path {
             [] | [Step::At(_)] => Err(DocumentError::NotInRoot),
-            [Step::Key(key)] => self.remove_field(writer, key, true),
+            [Step::Key(key)] => self.remove_field(writer, key),
             [parent @ .., last] => self.update_at(writer, parent, false, &mut |node, writer| {
                 node.remove_whole(writer, *last)
-            }),
-        }
-    }
-
-    /// Removes a field or an item and returns the delta. Changes in it that are not known here stay, so an item may
-    /// return with only some of its fields. [`Document::remove_item`] prevents that.
-    ///
-    /// # Errors
-    /// A [`DocumentError`] that says why; then nothing is changed.
-    #[deprecated(since = "0.1.6", note = "use `remove_item`, which leaves no fragment")]
-    #[inline]
-    pub fn remove(
-        &mut self,
-        writer: &mut Writer<'_>,
-        path: &[Step<'_>],
-    ) -> Result<Self, DocumentError> {
-        match path {
-            [] | [Step::At(_)] => Err(DocumentError::NotInRoot),
-            [Step::Key(key)] => self.remove_field(writer, key, false),
-            [parent @ .., last] => self.update_at(writer, parent, false, &mut |node, writer| {
-                node.remove(writer, *last)
             }),
         }
     }
@@ -398,12 +373,6 @@ impl Document {
         Causal::of(Self::default(), defaults::overruled(self, later))
     }
 
-    /// See [`AnyState::revision`](crate::dynamic::AnyState::revision).
-    #[cfg(feature = "dynamic")]
-    pub(crate) fn revision(&self) -> u8 {
-        self.fields.values().map(Node::revision).fold(0, u8::max)
-    }
-
     #[inline]
     fn find(&self, path: &[Step<'_>]) -> Option<&Node> {
         let (Step::Key(key), rest) = path.split_first()? else {
@@ -463,14 +432,9 @@ impl Document {
 
     /// Removes a field of the root, and returns the delta.
     #[inline]
-    fn remove_field(
-        &mut self,
-        writer: &mut Writer<'_>,
-        key: &str,
-        hides_fragments: bool,
-    ) -> Result<Self, DocumentError> {
+    fn remove_field(&mut self, writer: &mut Writer<'_>, key: &str) -> Result<Self, DocumentError> {
         let field = self.field(key).ok_or(DocumentError::NoSuchPlace)?;
-        let needs_rule = hides_fragments && field.may_leave_fragment();
+        let needs_rule = field.may_leave_fragment();
 
         self.record(writer, &mut |document, writer| {
             document.fields.reset_key(writer, key);
@@ -713,17 +677,6 @@ impl Causal<Document> {
         self.change_unchecked(replica, |document, writer| {
             document.remove_item(writer, path)
         })
-    }
-
-    /// Removes a field or an item and returns the delta. Changes in it that are not known here stay.
-    ///
-    /// # Errors
-    /// As for [`Document::remove`].
-    #[deprecated(since = "0.1.6", note = "use `remove_item`, which leaves no fragment")]
-    #[inline]
-    pub fn remove(&mut self, replica: ReplicaId, path: &[Step<'_>]) -> Result<Self, DocumentError> {
-        #[expect(deprecated, reason = "the same method of the store")]
-        self.change_unchecked(replica, |document, writer| document.remove(writer, path))
     }
 
     /// Adds `step`, which may be negative, to a counter and returns the delta.

@@ -7,8 +7,7 @@
 //! although [readers](super::read) may skip it.
 //!
 //! The store of the assignments also holds [annotations](super::annotation), the rules for
-//! [fragments](super::fragments), and [defaults](super::defaults). A document without these and without
-//! [moves](super::moves) has the encoding of release 0.1.4.
+//! [fragments](super::fragments), and [defaults](super::defaults).
 //!
 //! The mutators return no delta. The document derives it from the dots of the writer.
 //!
@@ -223,20 +222,6 @@ impl Node {
         })
     }
 
-    /// Removes the field or item at `step`. Concurrent edits in it stay as a fragment.
-    #[inline]
-    pub(super) fn remove(&mut self, writer: &mut Writer<'_>, step: Step<'_>) -> Outcome {
-        self.find(&[step]).ok_or(DocumentError::NoSuchPlace)?;
-        match step {
-            Step::Key(key) => self.remove_field(writer, key)?,
-            Step::At(index) => {
-                let key = self.item(index)?.key.clone();
-                self.remove_stored_item(writer, &key);
-            }
-        }
-        Ok(())
-    }
-
     /// Removes the field or item at `step`, and hides the fragments that concurrent edits leave.
     #[inline]
     pub(super) fn remove_whole(&mut self, writer: &mut Writer<'_>, step: Step<'_>) -> Outcome {
@@ -310,28 +295,6 @@ impl Node {
         let result = change(self.inner.get_or_insert_default());
         self.inner.take_if(|inner| DotStore::is_empty(&**inner));
         result
-    }
-
-    /// The [revision](crate::dynamic::AnyState::revision) of the encoding that this node and those below it need.
-    #[cfg(feature = "dynamic")]
-    pub(super) fn revision(&self) -> u8 {
-        let mut revision = u8::from(self.moves.is_some());
-        for (_, entry) in self.assignments.iter() {
-            match entry {
-                Assignment::Record(_) => return 3,
-                _ if entry.is_annotation() => revision = 1,
-                _ => {}
-            }
-        }
-
-        match self.inner.as_deref() {
-            None => revision,
-            Some((.., records)) if !records.is_empty() => 3,
-            Some((fields, items, ..)) => {
-                let children = fields.values().chain(items.values());
-                children.map(Self::revision).fold(revision, u8::max)
-            }
-        }
     }
 
     /// A node with a part of each store.

@@ -1,11 +1,11 @@
-//! Readers for legacy formats, which only earlier releases write. Each converts to the format that replaced
-//! it, so the other modules know only the current one.
+//! Readers for legacy formats, which occur in stored data and are never written. Each converts to the current
+//! format, so the other modules know only that one.
 //!
-//! | release (commit) | difference from the current format |
+//! | data | difference from the current format |
 //! |---|---|
-//! | c777c60 | [`Kind::Document`](crate::wire::Kind) is 14. A list item has its whole path: see [`Positions`] |
-//! | c777c60 | an anchor has no field `before`: see [`anchor`] |
-//! | c777c60 | self-describing binary formats list live dots as replicas with their entries: see [`DotOrRow`] |
+//! | a document | [`Kind::Document`](crate::wire::Kind) is 14. A list item has its whole path: see [`Positions`] |
+//! | an anchor | It has no field `before`: see [`anchor`] |
+//! | live dots | Self-describing binary formats list them as replicas with their entries: see [`DotOrRow`] |
 //!
 //! The *position* of a list item in a document is a path of *segments*, each with a run and its *rank* among the
 //! neighbouring runs. `document/position/` describes them.
@@ -28,7 +28,7 @@ use crate::encoding::untrusted_vec::UntrustedVec;
 use crate::text::{Anchor, Bias};
 use crate::{Dot, NodeName, ReplicaId};
 
-/// The number of a kind in release c777c60, if it differs from the current number.
+/// The legacy number of a kind, if it differs from the current number.
 #[cfg(feature = "wire")]
 pub(crate) const fn kind_number(kind: crate::wire::Kind) -> Option<u8> {
     match kind {
@@ -116,7 +116,7 @@ impl fmt::Display for InvalidLegacyPosition {
 }
 
 impl Positions {
-    /// Converts a full path of release c777c60 to its prefix-compressed encoding.
+    /// Converts a full legacy path to its prefix-compressed encoding.
     fn convert_path(&mut self, segments: Vec<Segment>) -> Result<Written, InvalidLegacyPosition> {
         let mut path = Vec::new();
         for segment in segments {
@@ -142,7 +142,7 @@ impl Positions {
 /// The first part of a position.
 enum First {
     Number(u32),
-    /// A segment of release c777c60, in a self-describing format.
+    /// A legacy segment, in a self-describing format.
     Segment(Segment),
 }
 
@@ -276,7 +276,7 @@ impl<'de> Deserialize<'de> for DotOrRow {
     }
 }
 
-/// Creates an anchor from its decoded fields. Anchors of release c777c60 have no `before`, and stay at the position of
+/// Creates an anchor from its decoded fields. Legacy anchors have no `before`, and stay at the position of
 /// their character if it is deleted. Setting `before` to the character itself keeps that behaviour.
 fn anchor(character: Option<Dot>, bias: Bias, before: Option<Neighbour>) -> Anchor {
     let before = match before {
@@ -297,7 +297,7 @@ struct Neighbour(Option<Dot>);
 
 /// Reads an [`Anchor`] without the field `before`, for `#[serde(deserialize_with)]`.
 ///
-/// Anchors of the first release have no such field. They are read without this function, unless other values follow
+/// Stored anchors can lack this field. They are read without this function, unless other values follow
 /// them in a format without names, such as postcard. Use it only for such formats: it expects a tuple, not a map.
 ///
 /// # Errors
@@ -311,7 +311,7 @@ pub fn anchor_without_before<'de, D: Deserializer<'de>>(
 
 impl<'de> Deserialize<'de> for Anchor {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        // No release writes the last field. It lets the visitor see whether anything follows.
+        // The last field is never written. It lets the visitor see whether anything follows.
         deserializer.deserialize_struct(
             "Anchor",
             &["character", "bias", "before", "end"],

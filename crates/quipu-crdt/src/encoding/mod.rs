@@ -19,7 +19,7 @@
 //! Formats that do not describe themselves, such as postcard, always have the compact encoding.
 //!
 //! `wire/` turns states into bytes with their version and type, and `dynamic/` decodes those of any type. `legacy.rs` reads the
-//! formats that only earlier releases write.
+//! formats that occur only in stored data.
 
 #[cfg(feature = "wire")]
 pub(crate) mod described;

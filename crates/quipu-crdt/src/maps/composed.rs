@@ -9,28 +9,6 @@ pub trait Composed {
     type Parts;
 }
 
-/// Does nothing. The expansion of a struct that is encoded by position calls it, to cause the warning.
-#[doc(hidden)]
-#[deprecated(
-    since = "0.1.6",
-    note = "end the struct's fields with `..` instead of deriving serde's traits: otherwise reordered fields are swapped, and an \
-            older program refuses or erases new ones"
-)]
-pub const fn struct_encoded_by_position() {}
-
-/// Warns if an attribute derives `Deserialize`.
-#[doc(hidden)]
-#[macro_export]
-macro_rules! __deprecate_positional {
-    (Deserialize) => {
-        const _: () = $crate::struct_encoded_by_position();
-    };
-    ($(derive)? $(cfg_attr)? ($($token:tt)*)) => {
-        $($crate::__deprecate_positional! { $token })*
-    };
-    ($($other:tt)*) => {};
-}
-
 /// Explains that an open struct needs a feature.
 #[cfg(not(feature = "wire"))]
 #[doc(hidden)]
@@ -149,8 +127,8 @@ macro_rules! __lattice_by_parts {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 ///
-/// Deriving serde's traits instead is deprecated, because it encodes the fields by position. The struct with `..` reads
-/// such data while the old fields come first, in their old order.
+/// A struct that derives serde's traits instead is encoded by position, so reordering its fields swaps their data. The
+/// struct with `..` reads such data while the old fields come first, in their old order.
 #[macro_export]
 macro_rules! lattice {
     (
@@ -199,14 +177,12 @@ macro_rules! lattice {
         }
     };
     (
-        $(#[$($attribute:tt)*])*
+        $(#[$attribute:meta])*
         $visible:vis struct $state:ident {
             $($(#[$about:meta])* $seen:vis $part:ident: $type:ty),+ $(,)?
         }
     ) => {
-        $($crate::__deprecate_positional! { $($attribute)* })*
-
-        $(#[$($attribute)*])*
+        $(#[$attribute])*
         #[derive(Clone, Default, PartialEq)]
         $visible struct $state {
             $($(#[$about])* $seen $part: $type),+

@@ -28,7 +28,7 @@
 //! *Why a delta holds the whole state.* A removal leaves no tombstone, so only the delta of a concurrent edit can bring the
 //! value back.
 //!
-//! *Encoding.* Claims and receipts are snapshots of the empty state, so release 0.1.5 reads the same value.
+//! *Encoding.* Claims and receipts are snapshots of the empty state, so they do not change the value.
 //!
 //! *Why not a snapshot for each replica.* That needs no proof, but n replicas would store and join n copies of the state.
 
@@ -278,9 +278,9 @@ impl<T: Lattice> Nested<T> {
         })
     }
 
-    /// The `since` of a replica's live snapshot, which is proof enough. Release 0.1.5 wrote no claims.
+    /// The `since` of a replica's live snapshot, which is proof enough. Stored values can lack claims.
     fn since_of_snapshot(&self, replica: ReplicaId) -> Option<u64> {
-        // After a downgrade, that release copies the bits of a claim into a snapshot. Such an id cannot be claimed.
+        // A stored snapshot can have the bits of a claim. Such an id cannot be claimed.
         self.with_role(Role::Snapshot)
             .find(|(dot, entry)| dot.replica == replica && entry.since <= dot.counter.get())
             .map(|(_, entry)| entry.since)

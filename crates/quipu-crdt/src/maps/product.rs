@@ -127,14 +127,12 @@ macro_rules! dot_store {
         }
     };
     (
-        $(#[$($attribute:tt)*])*
+        $(#[$attribute:meta])*
         $visible:vis struct $store:ident {
             $($(#[$about:meta])* $seen:vis $part:ident: $type:ty),+ $(,)?
         }
     ) => {
-        $($crate::__deprecate_positional! { $($attribute)* })*
-
-        $(#[$($attribute)*])*
+        $(#[$attribute])*
         #[derive(Clone, Default, PartialEq)]
         $visible struct $store {
             $($(#[$about])* $seen $part: $type),+

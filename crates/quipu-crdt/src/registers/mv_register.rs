@@ -114,25 +114,6 @@ impl<T: Clone + PartialEq> MvRegister<T> {
         })
     }
 
-    /// The older name of [`Self::set`].
-    #[deprecated(since = "0.1.5", note = "renamed to `set`")]
-    #[inline]
-    pub fn write(&mut self, writer: &mut Writer<'_>, value: T) -> Result<Self, Overflow> {
-        self.set(writer, value)
-    }
-
-    /// The older name of [`Self::set_over`].
-    #[deprecated(since = "0.1.5", note = "renamed to `set_over`")]
-    #[inline]
-    pub fn write_over(
-        &mut self,
-        writer: &mut Writer<'_>,
-        read: &ReadContext,
-        value: T,
-    ) -> Result<Self, Overflow> {
-        self.set_over(writer, read, value)
-    }
-
     /// Removes all values that are here and returns the delta.
     pub fn clear(&mut self, writer: &mut Writer<'_>) -> Self {
         self.forget_all(writer);
@@ -226,25 +207,6 @@ impl<T: Clone + PartialEq> Causal<MvRegister<T>> {
         self.change_unchecked(replica, |register, writer| {
             register.set_over(writer, read, value)
         })
-    }
-
-    /// The older name of [`Self::set`].
-    #[deprecated(since = "0.1.5", note = "renamed to `set`")]
-    #[inline]
-    pub fn write(&mut self, replica: ReplicaId, value: T) -> Result<Self, Overflow> {
-        self.set(replica, value)
-    }
-
-    /// The older name of [`Self::set_over`].
-    #[deprecated(since = "0.1.5", note = "renamed to `set_over`")]
-    #[inline]
-    pub fn write_over(
-        &mut self,
-        replica: ReplicaId,
-        read: &ReadContext,
-        value: T,
-    ) -> Result<Self, Overflow> {
-        self.set_over(replica, read, value)
     }
 
     /// Removes all values that are here and returns the delta.

@@ -62,13 +62,6 @@ impl<T: Ord + Clone> GSet<T> {
         delta
     }
 
-    /// The older name of [`Self::add`].
-    #[deprecated(since = "0.1.5", note = "renamed to `add`")]
-    #[inline]
-    pub fn insert(&mut self, element: T) -> Self {
-        self.add(element)
-    }
-
     /// True if the element is known here.
     pub fn contains<Q: Ord + ?Sized>(&self, element: &Q) -> bool
     where

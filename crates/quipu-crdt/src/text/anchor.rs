@@ -49,7 +49,7 @@ pub struct Anchor {
     /// The side of the anchor on which the character is.
     pub bias: Bias,
     /// For [`Bias::Left`], the character before `character`, used as a fallback if `character` is deleted; `None` for
-    /// the beginning. Anchors that were saved by the first release repeat `character` here, so they stay at its
+    /// the beginning. Anchors that were stored without this field repeat `character` here, so they stay at its
     /// position if it is deleted.
     pub before: Option<Dot>,
 }

@@ -57,9 +57,6 @@ use core::ops::Range;
 pub use crate::encoding::legacy::anchor_without_before;
 pub use anchor::{Anchor, Bias};
 pub use history::{Direction, History, Reverted, Selection, Texts};
-/// The older name of [`OffsetUnit`].
-// A deprecated type alias would break programs that import the variants through it.
-pub use offset::OffsetUnit as Unit;
 pub use offset::{Edit, Offset, OffsetUnit, TextError};
 
 use crate::{Lattice, ReplicaId, VersionVector};

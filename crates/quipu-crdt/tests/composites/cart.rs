@@ -1,7 +1,5 @@
 //! The shopping cart.
 
-#![expect(deprecated, reason = "`close` keeps its released meaning")]
-
 use quipu_crdt::{Cart, CartError, Causal, Lattice, ReplicaId};
 
 use crate::composites::permutations;
@@ -105,9 +103,9 @@ fn sequential_changes_behave_like_a_plain_cart() {
     );
     assert_eq!((cart.lines().count(), cart.notes(&"tea").len()), (0, 0));
 
-    cart.close(alice, id).expect("open");
+    cart.cancel(alice, id).expect("open");
     assert_eq!(
-        (cart.orders().count(), cart.close(alice, id)),
+        (cart.orders().count(), cart.cancel(alice, id)),
         (0, Err(CartError::NoSuchOrder))
     );
 
@@ -137,7 +135,7 @@ fn concurrent_checkouts_overlap_and_one_can_be_closed() {
     let overlaps = |a: usize, b: usize| open[a].1.overlaps(open[b].1);
     assert!(overlaps(0, 1) && !overlaps(0, 2) && !overlaps(1, 2));
     let double = open[0].0;
-    let closed = at_alice.close(alice, double).expect("open");
+    let closed = at_alice.cancel(alice, double).expect("open");
     at_bob.join(&closed);
     assert_eq!((at_alice.orders().count(), at_bob.orders().count()), (2, 2));
 }
@@ -186,10 +184,10 @@ mod wire {
         let lines = r#"{"cups":[{},[[["alice@1",5],4]],[]],"tea":[{"alice@1":[[4,4,1]]},[],[]]}"#;
         let text = format!(r#"{{"lines":{lines},"orders":[[["alice@1",3],{order}]]}}"#);
 
-        // Earlier releases wrote this cart without a receipt, and it keeps that text.
-        let released: Cart<String> = from_str(&text).expect("a cart");
-        assert!(released.lines().eq(cart.lines()) && released.orders().eq(cart.orders()));
-        assert_eq!(to_string(&released).expect("text"), text);
+        // A cart that was stored without a receipt keeps its text.
+        let stored: Cart<String> = from_str(&text).expect("a cart");
+        assert!(stored.lines().eq(cart.lines()) && stored.orders().eq(cart.orders()));
+        assert_eq!(to_string(&stored).expect("text"), text);
     }
 
     #[test]

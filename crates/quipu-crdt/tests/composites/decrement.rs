@@ -1,6 +1,5 @@
 //! The cart's decrement beside each other change.
 
-use quipu_crdt::dynamic::AnyState;
 use quipu_crdt::{Cart, CartState, Lattice, wire};
 
 use crate::replica;
@@ -54,25 +53,6 @@ fn concurrent_changes_of_three_teas() {
                 );
             }
         }
-    }
-}
-
-#[test]
-fn a_cart_needs_a_new_reader_only_while_it_holds_a_decrement_or_an_annotation() {
-    for (changes, revision) in [
-        ("+3", 0),
-        ("+3 -1", 1),
-        ("+3 -3", 0),
-        ("=3", 0),
-        ("+3 order", 1),
-        ("+3 =2", 1),
-    ] {
-        let bytes = wire::encode(&changed(CartState::new(), "a", changes));
-        assert_eq!(
-            AnyState::decode(&bytes).unwrap().revision(),
-            revision,
-            "{changes}"
-        );
     }
 }
 

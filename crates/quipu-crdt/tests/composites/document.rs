@@ -1,12 +1,11 @@
 //! The JSON-like document.
 
-#![expect(deprecated, reason = "`remove` keeps its released meaning")]
-
 use quipu_crdt::{
     Causal, Document, DocumentError, DotStore, Float, Json, Lattice, ReplicaId, Step, path,
 };
 
 use crate::composites::permutations;
+use crate::fragments::remove_without_rule;
 use crate::replica;
 
 type Doc = Causal<Document>;
@@ -49,7 +48,7 @@ fn one_author_edits_a_plain_document() {
     );
     assert_eq!(doc.get(&path!["a", "b"]), Some(list));
 
-    doc.remove(alice, &path!["a", "b", 1]).expect("there");
+    doc.remove_item(alice, &path!["a", "b", 1]).expect("there");
     doc.set(alice, &path!["a", "c"], Json::Counter(40))
         .expect("writable");
     doc.increment(alice, &path!["a", "c"], 3)
@@ -59,7 +58,7 @@ fn one_author_edits_a_plain_document() {
     assert_eq!(doc.get(&path!["a", "c"]), Some(Json::Counter(42)));
     assert_eq!(doc.get(&path!["a", "b", 1]), Some("y".into()));
 
-    doc.remove(alice, &path!["a"]).expect("there");
+    doc.remove_item(alice, &path!["a"]).expect("there");
     assert_eq!(
         (doc.value(), DotStore::is_empty(doc.store())),
         (Json::object(), true)
@@ -82,7 +81,7 @@ fn a_change_that_cannot_be_made_says_why_and_changes_nothing() {
     let refused = [
         (doc.set(alice, &[], 1), DocumentError::NotInRoot),
         (doc.set(alice, &path![0], 1), DocumentError::NotInRoot),
-        (doc.remove(alice, &[]), DocumentError::NotInRoot),
+        (doc.remove_item(alice, &[]), DocumentError::NotInRoot),
         (doc.insert(alice, &path![0], 1), DocumentError::NotInRoot),
         (
             doc.set(alice, &path!["no", "x"], 1),
@@ -100,13 +99,16 @@ fn a_change_that_cannot_be_made_says_why_and_changes_nothing() {
             doc.insert(alice, &path!["root", "list", 2], 1),
             DocumentError::NoSuchPlace,
         ),
-        (doc.remove(alice, &path!["no"]), DocumentError::NoSuchPlace),
         (
-            doc.remove(alice, &path!["root", "no"]),
+            doc.remove_item(alice, &path!["no"]),
             DocumentError::NoSuchPlace,
         ),
         (
-            doc.remove(alice, &path!["root", "list", 1]),
+            doc.remove_item(alice, &path!["root", "no"]),
+            DocumentError::NoSuchPlace,
+        ),
+        (
+            doc.remove_item(alice, &path!["root", "list", 1]),
             DocumentError::NoSuchPlace,
         ),
         (
@@ -212,7 +214,7 @@ fn rows_of_objects() -> Vec<Row> {
         (
             "removed and changed inside",
             object(),
-            |doc, id| doc.remove(id, &path!["a"]),
+            |doc, id| remove_without_rule(doc, id, &path!["a"]),
             |doc, id| doc.set(id, &path!["a", "x"], 1),
             Some(field("x", 1)),
         ),
@@ -240,14 +242,14 @@ fn rows_of_counters_and_lists() -> Vec<Row> {
             "counted and removed",
             Json::Counter(5),
             |doc, id| doc.increment(id, &path!["a"], 1),
-            |doc, id| doc.remove(id, &path!["a"]),
+            |doc, id| remove_without_rule(doc, id, &path!["a"]),
             Some(Json::Counter(1)),
         ),
         (
             "an item changed and removed",
             Json::List(vec![object(), 3.into()]),
             |doc, id| doc.set(id, &path!["a", 0, "x"], 1),
-            |doc, id| doc.remove(id, &path!["a", 0]),
+            |doc, id| remove_without_rule(doc, id, &path!["a", 0]),
             Some(Json::List(vec![field("x", 1), 3.into()])),
         ),
         (
@@ -260,8 +262,8 @@ fn rows_of_counters_and_lists() -> Vec<Row> {
         (
             "removed twice",
             object(),
-            |doc, id| doc.remove(id, &path!["a"]),
-            |doc, id| doc.remove(id, &path!["a"]),
+            |doc, id| remove_without_rule(doc, id, &path!["a"]),
+            |doc, id| remove_without_rule(doc, id, &path!["a"]),
             None,
         ),
     ]
@@ -363,7 +365,7 @@ fn removed_list_items_leave_no_dots() {
         .expect("writable");
     }
     for _ in 0..100 {
-        doc.remove(alice, &path!["a", 0]).expect("there");
+        remove_without_rule(&mut doc, alice, &path!["a", 0]).expect("there");
     }
     assert_eq!(
         (doc.get(&path!["a"]), DotStore::dots(doc.store()).len()),

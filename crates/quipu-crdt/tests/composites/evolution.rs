@@ -14,7 +14,6 @@ use crate::replica;
 
 type Outcome = Result<(), Box<dyn Error>>;
 
-#[expect(deprecated, reason = "released programs have such structs")]
 mod positional {
     use super::{EwFlag, MvRegister, OrSetState, PnCounter, Text, dot_store, lattice};
     use serde::{Deserialize, Serialize};

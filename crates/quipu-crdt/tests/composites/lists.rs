@@ -2,11 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use quipu_crdt::dynamic::AnyState;
-use quipu_crdt::{
-    DocumentError, DocumentState, DotStore, ItemId, Json, Lattice, ReplicaId, path, wire,
-};
+use quipu_crdt::{DocumentError, DocumentState, DotStore, ItemId, Json, Lattice, ReplicaId, path};
 
+use crate::fragments::remove_without_rule;
 use crate::replica;
 
 type Outcome = Result<(), DocumentError>;
@@ -53,10 +51,9 @@ fn a_removed_item_is_gone_or_whole() -> Outcome {
 }
 
 #[test]
-#[expect(deprecated, reason = "only `remove` leaves a fragment")]
 fn a_visible_fragment_stays_until_it_is_removed_itself() -> Outcome {
     let [(alice, mut ours), (bob, mut theirs)] = pair();
-    ours.remove(alice, &path!["todos", 0])?;
+    remove_without_rule(&mut ours, alice, &path!["todos", 0])?;
     ours.join(&theirs.set(bob, &path!["todos", 0, "done"], true)?);
     assert_eq!(titles(&ours), "?bc");
 
@@ -142,21 +139,6 @@ fn the_newest_of_concurrent_values_comes_first() -> Outcome {
         ours.set_timed(alice, &path!["note"], "late clock", 0)?;
         assert_eq!(ours.get(&path!["note"]), Some("late clock".into()));
     }
-    Ok(())
-}
-
-#[test]
-fn only_annotations_need_a_new_reader() -> Outcome {
-    let revision =
-        |state: &DocumentState| AnyState::decode(&wire::encode(state)).unwrap().revision();
-    let [(alice, mut ours), _] = pair();
-    assert_eq!(revision(&ours), 0);
-    assert_eq!(revision(&ours.move_item(alice, &path!["todos", 0], 1)?), 1);
-    assert_eq!(revision(&ours.remove_item(alice, &path!["todos", 0])?), 1);
-    assert_eq!(
-        revision(&ours.set_timed(alice, &path!["todos", 0, "done"], true, 1)?),
-        1
-    );
     Ok(())
 }
 

@@ -40,16 +40,16 @@ fn recoded<T: DeserializeOwned>(state: &impl Serialize) -> T {
     postcard::from_bytes(&postcard::to_allocvec(state).expect("encodes")).expect("decodes")
 }
 
-/// Reads the map and edits it as release 0.1.5 does.
-fn released_edit(map: &Map, by: ReplicaId, number: u32) -> Map {
+/// Edits the map as a register of snapshots, without claims. Stored maps can have such edits.
+fn edit_without_claim(map: &Map, by: ReplicaId, number: u32) -> Map {
     #[derive(Clone, PartialEq, Serialize, Deserialize)]
     struct Snapshot {
         since: u64,
         state: Edits,
     }
 
-    let mut released: OrMapState<u8, MvRegister<Snapshot>> = recoded(map);
-    let delta = released.update(by, 1, |copies, writer| {
+    let mut snapshots: OrMapState<u8, MvRegister<Snapshot>> = recoded(map);
+    let delta = snapshots.update(by, 1, |copies, writer| {
         let own = copies.siblings().find(|(dot, _)| dot.replica == by);
         let since = own.map_or(writer.next_dot()?.counter.get(), |(_, copy)| copy.since);
         let origin = u128::from(by.incarnation) << 64 | u128::from(since);
@@ -77,7 +77,7 @@ fn no_edit_is_lost() {
     assert_no_edit_is_lost(10..200);
 }
 
-/// Mixes edits with removals, late deltas and edits of release 0.1.5.
+/// Mixes edits with removals, late deltas and edits without claims.
 fn assert_no_edit_is_lost(seeds: Range<u64>) {
     for seed in seeds {
         let mut rng = Rng::with_seed(seed);
@@ -93,7 +93,7 @@ fn assert_no_edit_is_lost(seeds: Range<u64>) {
             let (id, map) = &mut replicas[rng.usize(..3)];
             deltas.push(match rng.u8(..10) {
                 0..3 => map.delete(*id, &1),
-                3 => released_edit(map, *id, number),
+                3 => edit_without_claim(map, *id, number),
                 _ => map
                     .edit(*id, 1, |edits, id| record(edits, id, number))
                     .expect("the edit succeeds"),

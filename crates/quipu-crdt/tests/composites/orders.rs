@@ -157,21 +157,47 @@ fn fulfilling_all_but_one_of_the_overlapping_orders_leaves_no_overlap() {
     }
 }
 
+/// Returns a stored delta that closes the second order of [`double_order`], without a record of what was shipped. `receipt`
+/// has the counters in which its receipt is encoded.
+fn closing(receipt: &[u64]) -> Shop {
+    let dot = |(index, counter)| json!([format!("\u{1}@{index}"), counter]);
+    let seen: Vec<Value> = (1..).zip(receipt).map(dot).collect();
+    let decrements = json!([[["shop@1", 1], { "quantity": 1, "seen": seen }]]);
+    let delta = json!({
+        "seen": { "shop@1": [[1, 1]], "z@1": [[1, 2]] },
+        "alive": { "lines": { "tea": [{}, [], [], [{}, [], [], decrements]] }, "orders": [] },
+    });
+    serde_json::from_value(delta).expect("a delta")
+}
+
 #[test]
-#[expect(deprecated, reason = "`close` keeps its released meaning")]
 fn the_duplicate_of_a_closed_order_is_due_and_names_it_only_if_it_is_late() {
     let [late, first] = double_order();
     let id = first.shipments()[0].order;
 
-    for (mut shop, overlaps) in [(first.clone(), vec![id]), (first.joined(&late), vec![])] {
-        shop.close(replica("shop"), id).unwrap();
-        let rest = shop.joined(&late).shipments().remove(0);
+    let before_the_duplicate =
+        closing(&[72_340_692_529_119_232, 72_058_697_861_393_665, 16_842_753]);
+    let after_the_duplicate = closing(&[
+        72_340_692_529_119_233,
+        72_340_585_154_936_833,
+        72_340_174_650_016_000,
+        257,
+    ]);
+    for (closed, overlaps) in [
+        (before_the_duplicate, vec![id]),
+        (after_the_duplicate, vec![]),
+    ] {
+        let rest = first
+            .clone()
+            .joined(&closed)
+            .joined(&late)
+            .shipments()
+            .remove(0);
         assert_eq!((rest.overlaps, rest.due.len()), (overlaps, 1));
     }
 }
 
 #[test]
-#[expect(deprecated, reason = "`close` keeps its released meaning")]
 fn only_a_receipt_for_shipped_goods_prevents_retirement() {
     let ada = replica("ada");
     let mut cart = Shop::new();
@@ -184,7 +210,7 @@ fn only_a_receipt_for_shipped_goods_prevents_retirement() {
     fulfilled.fulfil(ada, &shipment).unwrap();
     assert!(fulfilled.retire(ada, &[]).is_err());
 
-    cart.close(ada, shipment.order).unwrap();
+    cart.cancel(ada, shipment.order).unwrap();
     let member = cart.version();
     assert_eq!(cart.retire(ada, &[member]), Ok(()));
     assert_eq!(cart, Shop::new());
@@ -225,9 +251,9 @@ fn an_order_that_two_replicas_fulfil_counts_once() {
 #[test]
 fn orders_without_receipts_are_recognized() {
     let [late, mut shop] = double_order().map(|cart| {
-        let mut as_released = json!(cart);
-        as_released["alive"]["lines"] = json!({});
-        serde_json::from_value::<Shop>(as_released).unwrap()
+        let mut without_receipts = json!(cart);
+        without_receipts["alive"]["lines"] = json!({});
+        serde_json::from_value::<Shop>(without_receipts).unwrap()
     });
 
     assert_eq!(ship(&mut shop), 1);

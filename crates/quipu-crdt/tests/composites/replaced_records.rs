@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use fastrand::Rng;
-use quipu_crdt::dynamic::AnyState;
-use quipu_crdt::{DocumentError, DocumentState, Json, Lattice, ReplicaId, Step, path, wire};
+use quipu_crdt::{DocumentError, DocumentState, Json, Lattice, ReplicaId, Step, path};
 use serde_json::{Value, json};
 
 use super::{assert_round_trips, seeds};
@@ -198,19 +197,17 @@ fn each_record_gets_the_defaults_of_its_fields() -> Outcome {
 }
 
 #[test]
-fn records_in_lists_and_under_their_ids_need_no_newer_reader() {
-    let revision = |first, second| {
+fn only_a_record_that_replaces_another_at_its_key_is_stored_apart() {
+    let is_apart = |first, second| {
         let document = saved(&saved(&DocumentState::new(), "ada", first), "ada", second);
-        AnyState::decode(&wire::encode(&document))
-            .unwrap()
-            .revision()
+        json!(document).to_string().contains(r#""records":"#)
     };
 
-    assert_eq!(revision(json!([{ "id": 1 }]), json!([{ "id": 2 }])), 1);
-    assert_eq!(
-        revision(json!({ "1": { "id": 1 } }), json!({ "2": { "id": 2 } })),
-        1
-    );
-    assert_eq!(revision(json!({}), json!({ "id": 2 })), 1);
-    assert_eq!(revision(json!({ "id": 1 }), json!({ "id": 2 })), 3);
+    assert!(!is_apart(json!([{ "id": 1 }]), json!([{ "id": 2 }])));
+    assert!(!is_apart(
+        json!({ "1": { "id": 1 } }),
+        json!({ "2": { "id": 2 } })
+    ));
+    assert!(!is_apart(json!({}), json!({ "id": 2 })));
+    assert!(is_apart(json!({ "id": 1 }), json!({ "id": 2 })));
 }

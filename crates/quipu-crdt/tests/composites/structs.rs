@@ -1,7 +1,5 @@
 //! An application's own types as values and keys.
 
-#![expect(deprecated, reason = "released structs are encoded by position")]
-
 use quipu_crdt::text::Offset;
 use quipu_crdt::{
     CartState, EwFlag, HybridClock, Lattice, LwwRegister, MvRegister, Nested, NestedError,

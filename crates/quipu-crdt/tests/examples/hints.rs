@@ -106,18 +106,6 @@ fn deleting_a_bare_record_points_at_the_wrapper() {
 }
 
 #[test]
-fn the_older_removals_of_a_map_warn_of_fragments() {
-    let errors = errors(
-        "#![deny(deprecated)] let mut map = OrMapState::<u8, Document>::new(); map.remove(node, &1); map.clear(node);",
-    );
-    assert_eq!(
-        errors.matches("can leave a fragment").count(),
-        2,
-        "{errors}"
-    );
-}
-
-#[test]
 fn a_bare_dot_store_points_at_causal() {
     let errors = errors("fn send<T: Lattice>(_: T) {} send(OrSet::<u8>::default());");
     assert!(errors.contains("`Causal<OrSet<String>>`"), "{errors}");

@@ -21,15 +21,3 @@ fn random_bits_at_any_position_give_different_short_ids() {
         assert!(ids.iter().all(|id| id.incarnation < 1 << 49));
     }
 }
-
-/// Another id would lose the rights that the replica holds in a bounded counter.
-#[test]
-#[expect(deprecated, reason = "released programs call it")]
-fn a_stored_random_number_keeps_its_id() {
-    for (stored, id) in [
-        (0x1234_5678_9abc_def0, "@2468acf13579"),
-        (0x1234_5678, "@2468"),
-    ] {
-        assert_eq!(ReplicaId::from_random(stored).to_string(), id);
-    }
-}

@@ -1,6 +1,6 @@
 //! Texts that two people write offline and then join.
 
-use quipu_crdt::text::{Offset, Unit};
+use quipu_crdt::text::{Offset, OffsetUnit};
 use quipu_crdt::{Lattice, ReplicaId, Text};
 
 use crate::table::{Growth, assert_growth, replica};
@@ -8,7 +8,7 @@ use crate::table::{Growth, assert_growth, replica};
 /// Inserts `lines` lines. `at` computes each position from the text's length and the line number.
 fn write(text: &mut Text, who: ReplicaId, lines: u64, at: fn(usize, u64) -> usize) {
     for line in 0..lines {
-        let position = Offset::Chars(at(text.len(Unit::Chars), line));
+        let position = Offset::Chars(at(text.len(OffsetUnit::Chars), line));
         text.insert(who, position, &format!("line {line}\n"))
             .expect("within the text");
     }

@@ -167,9 +167,9 @@ fn open_orders(past: Past<'_, Command>) -> Vec<OperationId> {
     open
 }
 
-/// The checkout whose order is closed by the command `id`. `None` if that is no `close`, or if no order was open.
+/// The checkout whose order is closed by the command `id`. `None` if that closes none, or if no order was open.
 fn closed_order(past: Past<'_, Command>, id: OperationId, args: Args) -> Option<OperationId> {
-    let ["close" | "cancel" | "fulfil", index, ..] = args else {
+    let ["cancel" | "fulfil", index, ..] = args else {
         return None;
     };
     let open = open_orders(past.before(id));
@@ -183,7 +183,7 @@ fn should_be_refused(effects: &Effects<'_>, id: OperationId) -> bool {
     match past.record(id).operation.0 {
         ["note", product, ..] => !effects.lines(before).contains_key(product),
         ["checkout", ..] => effects.lines(before).is_empty(),
-        ["close" | "cancel" | "fulfil", ..] => open_orders(before).is_empty(),
+        ["cancel" | "fulfil", ..] => open_orders(before).is_empty(),
         _ => false,
     }
 }
@@ -198,11 +198,11 @@ impl Kind for Causal<Cart<String>> {
         Command::all(
             "add 1 2, decrement 1 1, checkout, set 1 3, note 1 ada, note 1 bob, note 2 blue, add 1 1, add 2 1, \
              set 1 2, set 1 0, add 1 4, decrement 1 1, decrement 1 2, decrement 2 3, \
-             set 2 5, remove 1, remove 2, close 0, fulfil 1, cancel 0, clear",
+             set 2 5, remove 1, remove 2, fulfil 0, fulfil 1, cancel 0, clear",
         )
     }
 
-    /// `close N` closes the open order with this number, modulo the number of open orders.
+    /// `fulfil N` and `cancel N` close the open order with this number, modulo the number of open orders.
     fn perform(&mut self, replica: ReplicaId, args: Args) -> Option<Self> {
         let [_, product, argument, _] = args;
         let own = product.to_owned();
@@ -214,12 +214,10 @@ impl Kind for Causal<Cart<String>> {
             "note" => self.set_note(replica, own, argument.into()).ok(),
             "checkout" => self.checkout(replica).ok(),
             "clear" => Some(self.clear(replica)),
-            verb @ ("close" | "cancel" | "fulfil") => {
+            verb @ ("cancel" | "fulfil") => {
                 let shipments = self.shipments();
                 let shipment = &shipments[number::<usize>(product).checked_rem(shipments.len())?];
                 match verb {
-                    #[expect(deprecated, reason = "released programs call it")]
-                    "close" => self.close(replica, shipment.order).ok(),
                     "cancel" => self.cancel(replica, shipment.order).ok(),
                     _ => self.fulfil(replica, shipment).ok(),
                 }

@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quipu_crdt::dynamic::AnyState;
-use quipu_crdt::{Causal, Document, DotStore, Json, ReplicaId, Step, wire};
+use quipu_crdt::{Causal, Document, DotStore, Json, ReplicaId, Step};
 use quipu_laws::{Operations, Past, Record};
 use serde_json::Value;
 
+use crate::fragments::remove_without_rule;
 use crate::kind::{Args, Command, Kind, number, unknown};
 use crate::store::check_dots_agree;
 
@@ -201,8 +201,7 @@ impl Kind for Causal<Document> {
             ["set", _, value, _] => self.set(replica, &path, json(value)),
             ["insert", _, value, _] => self.insert(replica, &path, json(value)),
             ["ensure", _, value, _] => self.ensure(&path, json(value)),
-            #[expect(deprecated, reason = "released programs call it")]
-            ["remove", ..] => self.remove(replica, &path),
+            ["remove", ..] => remove_without_rule(self, replica, &path),
             ["remove-item", ..] => self.remove_item(replica, &path),
             ["move", _, to, _] => self.move_item(replica, &path, number(to)),
             ["set-timed", _, value, now] => {
@@ -243,8 +242,12 @@ impl Kind for Causal<Document> {
         let resolved = self.value().resolved();
         let is_empty = DotStore::is_empty(self.store());
         // Only annotations can hide all that a store holds.
-        let has_annotations =
-            || AnyState::decode(&wire::encode(self)).is_ok_and(|state| state.revision() > 0);
+        let has_annotations = || {
+            let encoded = serde_json::to_string(self).unwrap();
+            ["time", "move", "whole", "record", "records"]
+                .iter()
+                .any(|kind| encoded.contains(&format!("\"{kind}\":")))
+        };
         let agrees = if value == Json::object() {
             is_empty || has_annotations()
         } else {

@@ -151,7 +151,6 @@ fn other_versions_of_a_default_yield_too() {
     );
 }
 
-/// Release 0.1.5 reads all live assignments and items as ordinary ones, so none of a yielded default may stay.
 #[test]
 fn ensure_removes_the_defaults_that_have_yielded() {
     let ada = ReplicaId::new(NodeName::new("ada"), 1);

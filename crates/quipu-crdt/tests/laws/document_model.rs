@@ -290,8 +290,7 @@ fn random_change(document: &mut DocumentState, id: ReplicaId, rng: &mut Rng) -> 
         3 | 4 => document
             .move_item(id, &path, rng.usize(..3))
             .or_else(|_| document.increment(id, &path, 1)),
-        #[expect(deprecated, reason = "it makes the visible fragments")]
-        5 => document.remove(id, &path),
+        5 => crate::fragments::remove_without_rule(document, id, &path),
         6 => {
             let others = |document: &DocumentState| -> BTreeMap<_, _> {
                 let keys = ["a", "id"]

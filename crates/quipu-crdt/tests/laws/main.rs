@@ -109,6 +109,8 @@ mod document_model;
 mod examine;
 mod flags;
 mod forms;
+#[path = "../fragments.rs"]
+mod fragments;
 mod g_map;
 mod json;
 mod kind;

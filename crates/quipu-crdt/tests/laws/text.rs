@@ -2,7 +2,7 @@
 //! and the order that `written.rs` computes from the encoded state.
 
 use quipu_crdt::text::plain::Plain;
-use quipu_crdt::text::{Edit, Offset, Unit};
+use quipu_crdt::text::{Edit, Offset, OffsetUnit};
 use quipu_crdt::{Lattice, ReplicaId, Text};
 use quipu_laws::{Past, Replica, Subject};
 
@@ -23,7 +23,7 @@ impl Kind for Text {
 
     /// Positions beyond the end are clamped to the end.
     fn perform(&mut self, replica: ReplicaId, args: Args) -> Option<Self> {
-        let len = self.len(Unit::Chars);
+        let len = self.len(OffsetUnit::Chars);
         let position = |word: &str| Offset::Chars(number::<usize>(word).min(len));
         match args {
             ["insert", at, text, _] => self.insert(replica, position(at), text).ok(),
@@ -63,7 +63,7 @@ struct TextWithOracles {
 impl TextWithOracles {
     /// Joins a state or delta into both texts, and applies the resulting edits to the editor's buffer.
     fn join(&mut self, text: &Text, plain: &Plain) {
-        for edit in self.text.apply(text, Unit::Utf16) {
+        for edit in self.text.apply(text, OffsetUnit::Utf16) {
             match edit {
                 Edit::Insert { at, text } => drop(self.editor.splice(at..at, text.encode_utf16())),
                 Edit::Delete { at, len } => drop(self.editor.drain(at..at + len)),
@@ -115,7 +115,7 @@ impl Subject for TextWithOracles {
     }
 
     fn edit(&mut self, command: &Command) -> Option<Self::Delta> {
-        let len = self.text.len(Unit::Chars);
+        let len = self.text.len(OffsetUnit::Chars);
         let cursor = self.cursor.min(len);
         let position = |word: &str| number::<usize>(word).min(len);
         let (from, to, text) = match command.0 {
@@ -178,7 +178,8 @@ impl Subject for TextWithOracles {
                 "the text is {shown:?}, its twin {plain:?}, an editor that followed {editor:?}"
             ));
         }
-        let lengths = [Unit::Chars, Unit::Bytes, Unit::Utf16].map(|unit| self.text.len(unit));
+        let lengths = [OffsetUnit::Chars, OffsetUnit::Bytes, OffsetUnit::Utf16]
+            .map(|unit| self.text.len(unit));
         assert_eq!(
             lengths,
             [

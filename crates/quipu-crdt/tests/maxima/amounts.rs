@@ -35,6 +35,13 @@ fn eur(text: &str) -> Amount<Eur> {
     text.parse().expect(text)
 }
 
+fn sum(parts: &[Amount<Eur>]) -> Result<Amount<Eur>, AmountOverflow> {
+    parts
+        .iter()
+        .copied()
+        .try_fold(Amount::default(), Amount::checked_add)
+}
+
 proptest! {
     #![proptest_config(config())]
 
@@ -56,7 +63,7 @@ proptest! {
     fn equal_parts_add_up_and_differ_by_one_at_most(minor in any::<i128>(), parts in 1..200_u32) {
         let amount = Amount::<Eur>::from_minor(minor);
         let parts: Vec<_> = amount.split(NonZeroU32::new(parts).expect("above zero")).collect();
-        prop_assert_eq!(Amount::checked_sum(parts.iter().copied()), Ok(amount));
+        prop_assert_eq!(sum(&parts), Ok(amount));
         let min = parts.iter().min().expect("one");
         let max = parts.iter().max().expect("one");
         prop_assert!(max.minor() - min.minor() <= 1);
@@ -74,7 +81,7 @@ proptest! {
             prop_assert_eq!(total, 0);
             return Ok(());
         };
-        prop_assert_eq!(Amount::checked_sum(parts.iter().copied()), Ok(amount));
+        prop_assert_eq!(sum(&parts), Ok(amount));
         for (part, weight) in parts.iter().zip(&weights) {
             let share = minor * i128::from(*weight);
             prop_assert!((part.minor() * total - share).abs() < total);
@@ -191,10 +198,6 @@ fn arithmetic_that_does_not_fit_is_an_error() {
     assert_eq!(smallest.checked_mul(-1), Err(AmountOverflow));
     assert_eq!(largest.checked_add(smallest).map(Amount::minor), Ok(-1));
     assert_eq!(eur("19.99").checked_mul(3), Ok(eur("59.97")));
-    assert_eq!(
-        Amount::checked_sum([largest, eur("0.01")]),
-        Err(AmountOverflow)
-    );
 }
 
 #[test]
@@ -229,7 +232,7 @@ fn splits_use_the_largest_remainder_method() {
         let parts = amount
             .split_by_ratio(&[u32::MAX, 1, u32::MAX])
             .expect("weights");
-        assert_eq!(Amount::checked_sum(parts), Ok(amount));
+        assert_eq!(sum(&parts), Ok(amount));
     }
 }
 

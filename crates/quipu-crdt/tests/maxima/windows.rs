@@ -75,7 +75,6 @@ fn the_replica_that_adds_an_event_decides_whether_it_is_late() {
     assert!(matches!(at_n0.add(n0, 45, 1, 100), Ok(Added::Counted(_))));
     assert!(matches!(at_n0.add(n0, 38, 1, 100), Ok(Added::Late(_))));
     assert_eq!(at_n0.late(), 1);
-    assert_eq!(at_n0.late_by_replica().of(n0), 1);
 }
 
 #[test]

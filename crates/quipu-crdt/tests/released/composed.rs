@@ -1,7 +1,5 @@
 //! Types that the first release lacks: versions, composed states, and counts by key.
 
-#![expect(deprecated, reason = "released structs are encoded by position")]
-
 use quipu_crdt::{
     Causal, GCounter, Lattice, OrSet, PnCounterMap, ReplicaId, Text, Version, lattice,
 };

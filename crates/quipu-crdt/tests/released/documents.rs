@@ -39,8 +39,7 @@ impl Store for Document {
         .concat();
 
         match rng.below(9) {
-            #[expect(deprecated, reason = "released programs call it")]
-            0 => self.remove(writer, &within),
+            0 => self.remove_item(writer, &within),
             1 => self.set(writer, &within, &new),
             2 => self.increment(writer, &within, rng.step()),
             3 | 4 => self.set(writer, &[Step::Key(rng.pick(&["a", "list", "7"]))], &new),

@@ -9,11 +9,11 @@
 //!
 //! The set of c777c60 was made by the same code without `composed.rs`.
 
+mod anchors;
 mod cbor;
 mod composed;
 mod documents;
 mod positions;
-mod programs;
 mod samples;
 mod subjects;
 

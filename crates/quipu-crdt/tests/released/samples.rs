@@ -1,10 +1,8 @@
 //! Records and reads *samples*: encoded states, each with the values that its release read from it.
-//!
-//! This file is compiled with the library of every recorded release, so it uses only what all of them have.
 
 use std::fmt::Write as _;
 
-use quipu_crdt::text::{Anchor, Bias, Offset, Unit};
+use quipu_crdt::text::{Anchor, Bias, Offset, OffsetUnit};
 use quipu_crdt::wire::{self, Encoded};
 use quipu_crdt::{
     AmountCounter, BoundedCounter, Cart, Causal, CausalContext, Document, Dot, DotFun, DwFlag,
@@ -252,7 +250,7 @@ fn record_anchors(name: &'static str, seed: u64) -> Vec<Sample> {
     let mut samples = Vec::new();
 
     for text in texts.iter().filter(|text| !text.is_empty()) {
-        let len = text.len(Unit::Chars);
+        let len = text.len(OffsetUnit::Chars);
         for (position, bias) in [
             (0, Bias::Left),
             (0, Bias::Right),
@@ -285,15 +283,16 @@ fn resolve(text: &Text, anchor: Anchor) -> Read {
     let positions = |text: &Text| {
         format!(
             "{:?}",
-            [Unit::Chars, Unit::Utf16, Unit::Bytes].map(|unit| text.resolve(anchor, unit))
+            [OffsetUnit::Chars, OffsetUnit::Utf16, OffsetUnit::Bytes]
+                .map(|unit| text.resolve(anchor, unit))
         )
     };
 
     let mut changed = text.clone();
     let mut shortened = text.clone();
     let by = ReplicaId::new(NodeName::new("new"), 1);
-    let position = text.resolve(anchor, Unit::Chars).unwrap_or_default();
-    let end = text.len(Unit::Chars);
+    let position = text.resolve(anchor, OffsetUnit::Chars).unwrap_or_default();
+    let end = text.len(OffsetUnit::Chars);
 
     // Delete the characters on both sides of the anchor. Later, insert at the beginning of the text.
     let _ = shortened.delete(

@@ -175,11 +175,9 @@ impl Subject for WindowedCounter<1000, 5, 7> {
 
     fn show(&self) -> String {
         let now = self.watermark().map(|time| self.value(time).ok());
-        format!(
-            "{now:?} {} {}",
-            list(self.buckets()),
-            self.late_by_replica().show()
-        )
+        let late = serde_json::json!(self)["late"].take();
+        let late: GCounter = serde_json::from_value(late).expect("a counter");
+        format!("{now:?} {} {}", list(self.buckets()), late.show())
     }
 }
 
@@ -249,7 +247,7 @@ impl Subject for LwwRegister<String> {
 
 impl Subject for Text {
     fn mutate(&mut self, by: ReplicaId, rng: &mut StableRng) -> Self {
-        let len = self.len(text::Unit::Chars);
+        let len = self.len(text::OffsetUnit::Chars);
         let at = |position| text::Offset::Chars(position);
         let from = rng.below(len + 1);
         let many = rng.below(6);
@@ -388,10 +386,8 @@ impl Store for MvRegister<String> {
 impl<K: Element, S: Store> Store for OrMap<K, S> {
     fn mutate(&mut self, writer: &mut Writer<'_>, rng: &mut StableRng) -> Self {
         match rng.below(12) {
-            #[expect(deprecated, reason = "released programs call it")]
-            0 => self.clear(writer),
-            #[expect(deprecated, reason = "released programs call it")]
-            1..3 => self.remove(writer, &K::random(rng)),
+            0 => self.reset_all(writer),
+            1..3 => self.reset_key(writer, &K::random(rng)),
             _ => {
                 let key = K::random(rng);
                 self.update(writer, key, |value, writer| {

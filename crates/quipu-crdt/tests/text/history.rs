@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quipu_crdt::text::{Direction, Edit, History, Offset, Reverted, Selection, Unit};
+use quipu_crdt::text::{Direction, Edit, History, Offset, OffsetUnit, Reverted, Selection};
 use quipu_crdt::{Lattice, ReplicaId, Text, wire};
 
 use crate::replica;
@@ -219,7 +219,7 @@ fn undo_restores_the_selection_and_redo_puts_the_caret_after_the_change() {
 #[test]
 fn offsets_are_in_the_unit_of_the_history() {
     let mut alice = Editor::new("alice", "🧶é🧶");
-    alice.history = alice.history.with_unit(Unit::Utf16);
+    alice.history = alice.history.with_unit(OffsetUnit::Utf16);
     alice.replace(1, 3, "");
     let undone = alice.history.undo(&mut alice.text).unwrap().unwrap();
     assert_eq!(
@@ -235,7 +235,7 @@ fn offsets_are_in_the_unit_of_the_history() {
 }
 
 fn random_edit(editor: &mut Editor, random: &mut fastrand::Rng) -> Text {
-    let length = editor.text.len(Unit::Chars);
+    let length = editor.text.len(OffsetUnit::Chars);
     let from = random.usize(..=length);
     editor.replace(
         from,

@@ -4,7 +4,7 @@
 use std::cmp::Ordering::{self, Greater, Less};
 
 use quipu_crdt::text::plain::Plain;
-use quipu_crdt::text::{Anchor, Bias, Edit, Offset, TextError, Unit};
+use quipu_crdt::text::{Anchor, Bias, Edit, Offset, OffsetUnit, TextError};
 use quipu_crdt::{Lattice, NodeName, ReplicaId, Text};
 
 use crate::replica;
@@ -153,7 +153,7 @@ fn six_changes_in_all_orders_make_one_state() {
         for number in &order {
             crate::text::recorded::apply_edits(
                 &mut shown,
-                &text.apply(&deltas[*number], Unit::Utf16),
+                &text.apply(&deltas[*number], OffsetUnit::Utf16),
             );
             assert_eq!(
                 String::from_utf16(&shown).expect("whole characters"),
@@ -177,7 +177,7 @@ fn two_updates_of_one_replica_out_of_order() {
     let first = insert(&mut here, "m", 0, "a");
     let second = insert(&mut here, "m", 1, "b");
     let mut there = Text::default();
-    assert_eq!(there.apply(&second, Unit::Chars), []);
+    assert_eq!(there.apply(&second, OffsetUnit::Chars), []);
     assert_eq!(there.to_string(), "");
     assert!(there.includes(&second) && !there.includes(&first));
     there.join(&first);
@@ -192,7 +192,7 @@ fn a_deletion_that_comes_first_is_kept() {
     let deleted = delete(&mut here, "m", 1, 1);
     let mut there = Text::default();
     there.join(&deleted);
-    assert_eq!(there.apply(&typed, Unit::Chars).len(), 2);
+    assert_eq!(there.apply(&typed, OffsetUnit::Chars).len(), 2);
     assert_eq!((there.to_string().as_str(), &there), ("ac", &here));
 }
 
@@ -204,7 +204,7 @@ fn a_contiguous_deletion_is_one_edit() {
     let mut there = here.clone();
     let gone = delete(&mut here, "m", 1, 3);
     assert_eq!(
-        there.apply(&gone, Unit::Bytes),
+        there.apply(&gone, OffsetUnit::Bytes),
         [Edit::Delete { at: 1, len: 4 }]
     );
     assert_eq!(there, here);
@@ -231,7 +231,7 @@ fn edits_beside_tombstones_at_both_ends() {
         let who = replica("m");
 
         for round in 0..40 {
-            let len = text.len(Unit::Chars);
+            let len = text.len(OffsetUnit::Chars);
             let at = [
                 0,
                 len,
@@ -273,7 +273,7 @@ fn a_new_incarnation_does_not_reuse_numbers() {
     )
     .expect("at the start");
     back.join(&seen);
-    assert_eq!(back.len(Unit::Chars), 6);
+    assert_eq!(back.len(OffsetUnit::Chars), 6);
     // Under the old id it must at least continue after the changes that it has received.
     let mut again = Text::default();
     again.join(&seen);
@@ -285,7 +285,7 @@ fn a_new_incarnation_does_not_reuse_numbers() {
 fn anchors_move_with_the_text() {
     let mut text = Text::default();
     insert(&mut text, "m", 0, "aé🪢d");
-    let at = |anchor: Anchor, text: &Text| text.resolve(anchor, Unit::Chars).expect("known");
+    let at = |anchor: Anchor, text: &Text| text.resolve(anchor, OffsetUnit::Chars).expect("known");
     let left = text.anchor(Offset::Chars(2), Bias::Left).expect("in range");
     let right = text
         .anchor(Offset::Utf16(2), Bias::Right)
@@ -311,11 +311,11 @@ fn anchors_move_with_the_text() {
         ),
         (3, 5, 0, 8)
     );
-    assert_eq!(text.resolve(right, Unit::Bytes), Some(6));
+    assert_eq!(text.resolve(right, OffsetUnit::Bytes), Some(6));
 
     delete(&mut text, "m", 1, 6);
     assert_eq!((at(left, &text), at(right, &text)), (1, 1));
-    assert_eq!(Text::default().resolve(left, Unit::Chars), None);
+    assert_eq!(Text::default().resolve(left, OffsetUnit::Chars), None);
 
     let json = serde_json::to_string(&left).expect("serialises");
     assert_eq!(
@@ -333,10 +333,10 @@ fn an_anchor_holds_to_the_character_on_its_side() {
             .map(|bias| text.anchor(Offset::Chars(at), bias).expect("in range"));
         let mut longer = text.clone();
         insert(&mut longer, "n", at, "XY");
-        let now = |anchor| longer.resolve(anchor, Unit::Chars).expect("known");
+        let now = |anchor| longer.resolve(anchor, OffsetUnit::Chars).expect("known");
         assert_eq!((now(left), now(right)), (at, at + 2));
         insert(&mut longer, "n", 5, "!");
-        let end = longer.resolve(right, Unit::Chars).expect("known");
+        let end = longer.resolve(right, OffsetUnit::Chars).expect("known");
         assert_eq!(
             end,
             if at == 3 { 6 } else { at + 2 },
@@ -358,13 +358,13 @@ fn an_anchor_keeps_its_side_when_its_character_is_deleted() {
         let mut late = text.clone();
 
         delete(&mut text, "m", gone, 1);
-        let hole = text.resolve(anchor, Unit::Chars).expect("known");
+        let hole = text.resolve(anchor, OffsetUnit::Chars).expect("known");
         assert_eq!(hole, gone, "{bias:?}");
 
         let mut after = text.clone();
         insert(&mut after, "n", hole, "XY");
         assert_eq!(
-            after.resolve(anchor, Unit::Chars),
+            after.resolve(anchor, OffsetUnit::Chars),
             Some(expected + usize::from(bias == Bias::Right))
         );
 
@@ -372,7 +372,7 @@ fn an_anchor_keeps_its_side_when_its_character_is_deleted() {
         insert(&mut there, "n", 2, "X");
         there.join(&text);
         assert_eq!(
-            there.resolve(anchor, Unit::Chars),
+            there.resolve(anchor, OffsetUnit::Chars),
             Some(expected),
             "{bias:?} in {there}"
         );
@@ -380,7 +380,7 @@ fn an_anchor_keeps_its_side_when_its_character_is_deleted() {
         insert(&mut late, "n", 2, "X");
         delete(&mut late, "m", gone + usize::from(bias == Bias::Right), 1);
         assert_eq!(
-            (&late, late.resolve(anchor, Unit::Chars)),
+            (&late, late.resolve(anchor, OffsetUnit::Chars)),
             (&there, Some(expected))
         );
     }
@@ -393,12 +393,12 @@ fn a_left_anchor_goes_to_the_beginning_or_behind_the_text_that_replaces_its_char
     let anchor = text.anchor(Offset::Chars(1), Bias::Left).expect("in range");
     delete(&mut text, "m", 0, 1);
     insert(&mut text, "m", 0, "X");
-    assert_eq!(text.resolve(anchor, Unit::Chars), Some(0));
+    assert_eq!(text.resolve(anchor, OffsetUnit::Chars), Some(0));
     let both = text.anchor(Offset::Chars(2), Bias::Left).expect("in range");
     delete(&mut text, "m", 0, 2);
     insert(&mut text, "m", 0, "Y");
     assert_eq!(
-        text.resolve(both, Unit::Chars),
+        text.resolve(both, OffsetUnit::Chars),
         Some(1),
         "after the text that replaces both"
     );

@@ -3,7 +3,7 @@
 //! A *trace* is the recording of a session, and an *agent* one of its users. A *transaction* has the edits that an
 //! agent made at once. Each is a *patch*: a deletion and an insertion at one position.
 
-use quipu_crdt::text::{Edit, Offset, Unit};
+use quipu_crdt::text::{Edit, Offset, OffsetUnit};
 use quipu_crdt::{Lattice, NodeName, ReplicaId, Text};
 
 use crate::is_long_run;
@@ -48,7 +48,7 @@ fn replay_sequential(name: &str) {
     for transaction in &trace.transactions {
         for patch in &transaction.patches {
             for delta in edit(&mut here, replica(0), patch) {
-                apply_edits(&mut shown, &there.apply(&delta, Unit::Utf16));
+                apply_edits(&mut shown, &there.apply(&delta, OffsetUnit::Utf16));
             }
         }
     }
@@ -85,7 +85,7 @@ impl Agent {
         for delta in missing.into_iter().flat_map(|number| &deltas[number]) {
             let bytes = postcard::to_allocvec(delta).expect("serialises");
             let delta = postcard::from_bytes(&bytes).expect("comes back");
-            apply_edits(&mut self.shown, &self.text.apply(&delta, Unit::Utf16));
+            apply_edits(&mut self.shown, &self.text.apply(&delta, OffsetUnit::Utf16));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! `Text::save` and `Text::load`: round trips, and corrupt files.
 
-use quipu_crdt::text::{Offset, Unit};
+use quipu_crdt::text::{Offset, OffsetUnit};
 use quipu_crdt::{Lattice, Text, wire};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -15,7 +15,7 @@ fn shared() -> Text {
     let mut text = Text::default();
     for round in 0..20 {
         let author = replica(["m", "n"][round % 2]);
-        let at = text.len(Unit::Chars) / (2 + round % 3);
+        let at = text.len(OffsetUnit::Chars) / (2 + round % 3);
         text.insert(author, Offset::Chars(at), ["ab", "é", "日本語"][round % 3])
             .expect("within the text");
         if round % 4 == 3 {
@@ -64,7 +64,7 @@ fn a_loaded_text_is_like_the_saved_one() {
             (load().to_string(), load().save()),
             (text.to_string(), bytes.clone())
         );
-        for unit in [Unit::Chars, Unit::Utf16, Unit::Bytes] {
+        for unit in [OffsetUnit::Chars, OffsetUnit::Utf16, OffsetUnit::Bytes] {
             assert_eq!(load().len(unit), text.len(unit));
         }
         assert_eq!(

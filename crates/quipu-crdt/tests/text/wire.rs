@@ -1,6 +1,6 @@
 //! The encodings of a text.
 
-use quipu_crdt::text::{Offset, TextError, Unit};
+use quipu_crdt::text::{Offset, OffsetUnit, TextError};
 use quipu_crdt::{Lattice, Text};
 
 use crate::replica;
@@ -36,14 +36,14 @@ pub(crate) fn rich() -> Text {
     let n = replica("n");
 
     for round in 0..12 {
-        let at = Offset::Chars(here.len(Unit::Chars) / 2);
+        let at = Offset::Chars(here.len(OffsetUnit::Chars) / 2);
         here.insert(m, at, ["ab", "é", "日本語", "🪢"][round % 4])
             .expect("within the text");
-        let at = Offset::Chars(there.len(Unit::Chars) / 3);
+        let at = Offset::Chars(there.len(OffsetUnit::Chars) / 3);
         there.insert(n, at, "xyz").expect("within the text");
         if round % 3 == 0 {
             here.join(&there);
-            let end = Offset::Chars(here.len(Unit::Chars) / 2);
+            let end = Offset::Chars(here.len(OffsetUnit::Chars) / 2);
             here.delete(m, Offset::Chars(1)..end)
                 .expect("within the text");
         }
@@ -78,7 +78,7 @@ fn decodes_to_usable_text(bytes: &[u8], valid: &Text) -> bool {
     assert_eq!(text.clone().joined(&text), text);
     assert!(text.difference(&text).is_bottom());
     let mut joined = valid.clone();
-    joined.apply(&text, Unit::Utf16);
+    joined.apply(&text, OffsetUnit::Utf16);
     text.joined(valid).to_string();
     true
 }

@@ -14,7 +14,7 @@
 //!                   paris ◀── tokyo    new deltas, and a receipt
 //! ```
 //!
-//! The same messages carry the other direction. Release 0.1.7 knows no pieces, and gets all changes in one message.
+//! The same messages carry the other direction.
 //!
 //! A receipt holds between two [`Session`]s, and is never stored. A directory can lose changes only between sessions,
 //! so a receipt stays true however late it arrives, and whichever side is wiped, copied or restored.
@@ -191,10 +191,6 @@ impl<T: State> Gossip<T> {
     /// Returns the message that follows a received one.
     pub(crate) fn respond(&mut self, message: &Incoming<T>, side: Side) -> Outgoing {
         let header = &message.header;
-        if header.format == 1 {
-            return self.respond_in_format_1(message);
-        }
-
         let mut parcel = self
             .catch_up(message)
             .or_else(|| self.recent_changes(header))
@@ -371,16 +367,14 @@ impl<T: State> Gossip<T> {
 
     /// Joins the deltas after the receipt of a message's sender. Returns `None` without a receipt, or if it is too old.
     fn recent_changes(&self, message: &Header) -> Option<Parcel> {
-        let max_bytes = match message.format {
-            1 => usize::MAX,
-            _ if self.state.is_bottom() => {
-                return Some(Parcel::empty(Offer::Changes { up_to: self.head() }));
-            }
-            _ => self.limits.piece_bytes,
-        };
+        if self.state.is_bottom() {
+            return Some(Parcel::empty(Offer::Changes { up_to: self.head() }));
+        }
 
         let delivered = self.receipts_of(message.from).delivered?;
-        let (deltas, up_to) = self.recent.after(delivered, message.from, max_bytes)?;
+        let (deltas, up_to) =
+            self.recent
+                .after(delivered, message.from, self.limits.piece_bytes)?;
         Some(Parcel {
             offer: Offer::Changes { up_to },
             changes: encode_changes(&join_all::<T>(&deltas)?),
@@ -392,26 +386,6 @@ impl<T: State> Gossip<T> {
         Parcel::empty(Offer::NeedsVersion { is_large })
     }
 
-    fn respond_in_format_1(&mut self, message: &Incoming<T>) -> Outgoing {
-        let header = &message.header;
-        let parcel = match &message.version {
-            Some(version) => Some(Parcel {
-                offer: Offer::Changes { up_to: self.head() },
-                changes: encode_changes(&self.state.since(version)),
-            }),
-            None => self.recent_changes(header),
-        };
-        let parcel = parcel.unwrap_or_else(|| self.need_version());
-
-        // A known peer that has only asked who answers here can probably continue from its receipt.
-        let needs_changes = if self.is_addressed(header) {
-            !matches!(header.offer, Offer::Changes { .. })
-        } else {
-            self.receipts_of(header.from).received.is_none()
-        };
-        self.compose(Some(header), &parcel, needs_changes.then_some(Ask::CatchUp))
-    }
-
     /// Encodes a message to the sender of `last`, or a greeting without one.
     fn compose(&mut self, last: Option<&Header>, parcel: &Parcel, ask: Option<Ask>) -> Outgoing {
         self.messages += 1;
@@ -419,7 +393,6 @@ impl<T: State> Gossip<T> {
 
         let to = last.map(|last| last.from);
         let header = Header {
-            format: last.map_or(1, |last| last.format),
             from: self.session,
             to,
             number: self.messages,
@@ -441,7 +414,7 @@ impl<T: State> Gossip<T> {
         };
         Outgoing {
             header,
-            bytes: message.encode(self.limits.format),
+            bytes: message.encode(),
         }
     }
 

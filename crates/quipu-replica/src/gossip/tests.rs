@@ -10,7 +10,7 @@ const KEYS: u32 = 400;
 
 /// Receives a message, and returns the next one.
 pub(crate) fn respond<T: State>(gossip: &mut Gossip<T>, bytes: &[u8], side: Side) -> Vec<u8> {
-    let message = Message::decode(bytes, gossip.limits.format).unwrap();
+    let message = Message::decode(bytes).unwrap();
     let header = message.header;
     let changes = Delta::received(message.changes)
         .ok()
@@ -44,7 +44,7 @@ fn add_to_all(mut counts: Counts) -> Counts {
 
 /// One request and its reply. Returns the size of their changes.
 fn round(caller: &mut Gossip<Counts>, peer: &mut Gossip<Counts>, request: &mut Vec<u8>) -> usize {
-    let changes = |bytes: &[u8]| Message::decode(bytes, 2).unwrap().changes.len();
+    let changes = |bytes: &[u8]| Message::decode(bytes).unwrap().changes.len();
     let reply = respond(peer, request, Side::Answering);
     let bytes = changes(request) + changes(&reply);
     *request = respond(caller, &reply, Side::Calling);

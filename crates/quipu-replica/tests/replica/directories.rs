@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use quipu_crdt::{GCounter, MvRegisterState};
-use quipu_replica::{CallError, Error, Replica};
+use quipu_replica::{CallError, Error, Replica, ReplicaOptions};
 use tempfile::tempdir;
 
 use crate::{Likes, like, likes, open, sync};
@@ -45,7 +45,12 @@ fn a_restart_keeps_the_id_but_a_copy_does_not() {
 fn an_id_lasts_as_long_as_its_file() {
     let root = tempdir().unwrap();
     let path = |name| root.path().join(name);
-    let open = |id_file| Replica::<Likes>::open_with_id_file(path("data"), "paris", path(id_file));
+    let open_at = |directory, id_file| {
+        ReplicaOptions::new()
+            .id_file(path(id_file))
+            .open::<Likes>(path(directory), "paris")
+    };
+    let open = |id_file| open_at("data", id_file);
 
     let id = open("id").unwrap().id();
     like(&open("id").unwrap(), 1);
@@ -60,7 +65,7 @@ fn an_id_lasts_as_long_as_its_file() {
     assert_eq!(fs::read(path("notes")).unwrap(), b"keep");
 
     let _first = open("id").unwrap();
-    let second = Replica::<Likes>::open_with_id_file(path("other"), "paris", path("id"));
+    let second = open_at("other", "id");
     assert!(matches!(second, Err(Error::Locked(_))));
 }
 

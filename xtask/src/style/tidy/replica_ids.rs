@@ -3,7 +3,7 @@
 use super::rules::Violation;
 
 /// Rust code that chooses its own incarnation.
-const RUST_CONSTRUCTORS: [&str; 3] = ["ReplicaId::new(", "ReplicaId::from_random(", "ReplicaId { "];
+const RUST_CONSTRUCTORS: [&str; 2] = ["ReplicaId::new(", "ReplicaId { "];
 
 const MESSAGE: &str = "a fixed incarnation is unsafe to copy: use `fresh_replica_id!`, or omit the number in JavaScript";
 

@@ -106,7 +106,7 @@ impl Line {
     }
 }
 
-/// Gossip compares states by their hashes, so a line without decrements keeps the hash of earlier releases.
+/// Gossip compares states by their hashes. Like the encoding, the hash leaves out an empty list of decrements.
 impl Hash for Line {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (&self.added, &self.set, &self.notes).hash(state);
@@ -120,9 +120,9 @@ impl DotStore for Line {
     crate::__dot_store_by_parts! { added set notes decrements }
 }
 
-/// A line without decrements is `[added, set, notes]`, as in all releases. A line with decrements is
+/// A line without decrements is `[added, set, notes]`. A line with decrements is
 /// `[{}, [], [], [added, set, notes, decrements]]`. No line is empty, so three empty parts announce the fourth even in
-/// formats that do not store the length of a tuple. Earlier releases reject them.
+/// formats that do not store the length of a tuple.
 #[cfg(feature = "serde")]
 mod wire {
     use core::fmt;

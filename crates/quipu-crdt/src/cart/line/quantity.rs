@@ -6,7 +6,7 @@
 //!
 //! Decrements take their units in the order of their *ranks*. The rank is the number of units that a decrement had seen,
 //! so a new one goes last and has its full effect. It need not list replicas whose units are all taken, and adds an
-//! *offset* to its rank instead. The offset is stored as a dot of a reserved replica, which release 0.1.5 ignores.
+//! *offset* to its rank instead. The offset is stored as a dot of a reserved replica.
 
 use alloc::collections::BinaryHeap;
 use alloc::vec;
@@ -30,8 +30,8 @@ type Setting = (u32, Dot);
 /// A way to compute the quantity.
 #[derive(Clone, Copy, PartialEq)]
 enum Rule {
-    /// The rule of release 0.1.5: no offsets, and only the largest setting. It applies while the line has a decrement of
-    /// that release, so that stored carts keep their values.
+    /// No offsets, and only the largest setting. This rule applies while the line has a decrement without an
+    /// offset, so that stored carts keep their values.
     Legacy,
     /// Each concurrent setting is lowered by the decrements that had seen it, and the largest result counts.
     Current,
@@ -201,7 +201,7 @@ impl Decrement {
         Self { quantity, seen }
     }
 
-    /// Returns `None` for a decrement of release 0.1.5.
+    /// Returns `None` for a decrement that was stored without an offset.
     #[inline]
     fn offset(&self) -> Option<u128> {
         let at = self

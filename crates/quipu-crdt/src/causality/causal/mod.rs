@@ -581,17 +581,6 @@ impl<S: DotStore> Causal<S> {
         delta
     }
 
-    /// The older name of [`Self::change_infallible`].
-    #[deprecated(since = "0.1.5", note = "renamed to `change_infallible`")]
-    #[inline]
-    pub fn apply(
-        &mut self,
-        replica: ReplicaId,
-        change: impl FnOnce(&mut S, &mut Writer<'_>) -> S,
-    ) -> Self {
-        self.change_infallible(replica, change)
-    }
-
     /// The dots of all changes seen.
     pub const fn context(&self) -> &CausalContext {
         &self.context

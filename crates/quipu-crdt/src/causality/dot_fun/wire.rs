@@ -5,7 +5,7 @@
 //! number of counters skipped since the last one, and the value. So a replica is written once, and a dot
 //! takes one byte if the format writes small numbers in one.
 //!
-//! A *row* is a replica with its entries. The *legacy format* of earlier releases is a list of rows.
+//! A *row* is a replica with its entries. The *legacy format*, which is only read, is a list of rows.
 
 use core::fmt;
 use core::marker::PhantomData;

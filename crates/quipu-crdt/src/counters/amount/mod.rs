@@ -142,16 +142,6 @@ impl<U: Unit> Amount<U> {
             .map(Self::from_minor)
             .ok_or(AmountOverflow)
     }
-
-    /// Adds up all amounts.
-    ///
-    /// # Errors
-    /// [`AmountOverflow`] if the sum or an intermediate sum does not fit.
-    pub fn checked_sum(amounts: impl IntoIterator<Item = Self>) -> Result<Self, AmountOverflow> {
-        amounts
-            .into_iter()
-            .try_fold(Self::default(), Self::checked_add)
-    }
 }
 
 /// The amount would exceed 128 bits. Nothing was changed.

@@ -282,7 +282,7 @@ impl Position {
 
     /// The id of the item that was inserted here. Moves store it, so the digest is part of the encoding.
     ///
-    /// The dot of the insertion cannot serve as the id, because the positions of release 0.1.0 do not contain it.
+    /// The dot of the insertion cannot serve as the id, because positions in the legacy format do not contain it.
     pub(super) fn item_id(&self) -> ItemId {
         ItemId((self.0.digest >> 64) as u64)
     }

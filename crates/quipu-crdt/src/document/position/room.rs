@@ -26,7 +26,7 @@ const MAX_CONFIDENCE: u64 = 15;
 const MAX_AGE: u64 = u64::MAX >> 12;
 
 /// The pattern of the insertions that led to a run. It is stored in the `number` field of the run's first item, which
-/// is unique without a number. Runs written by earlier releases, and most runs at an end of the list, have the default.
+/// is unique without a number. Runs that were stored without a pattern, and most runs at an end of the list, have the default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct InsertionPattern {
     /// A logical timestamp: larger than the ages of both neighbours, except at an end. Of two neighbours, the run with

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::any::Any;
 
 use crate::wire::DecodeError;
-use crate::{Cart, Causal, Document, Json, Lattice, PnCounterMap, Versioned, WindowedCounter};
+use crate::{Cart, Causal, Document, Json, Lattice, Versioned, WindowedCounter};
 
 pub(super) type MinuteCounter = WindowedCounter<1000, 60, 10>;
 pub(super) type HourCounter = WindowedCounter<60_000, 60, 5>;
@@ -51,8 +51,6 @@ pub(super) trait Erased: Any + Send + Sync {
     fn keep_defaults_of(&mut self, stored: &dyn Erased);
     fn as_text(&self) -> Option<&crate::Text>;
     fn as_cart(&self) -> Option<&Causal<Cart<String>>>;
-    /// See [`AnyState::revision`](super::AnyState::revision).
-    fn revision(&self) -> u8;
 }
 
 /// The operations of a class beyond those of its lattice: its name, its encoding and its plain value.
@@ -185,18 +183,6 @@ impl<C: Codec> Erased for Typed<C> {
 
     fn as_cart(&self) -> Option<&Causal<Cart<String>>> {
         (&self.state as &dyn Any).downcast_ref()
-    }
-
-    fn revision(&self) -> u8 {
-        let state: &dyn Any = &self.state;
-        if state.is::<PnCounterMap<String>>() {
-            return 2;
-        }
-
-        match state.downcast_ref::<Causal<Document>>() {
-            Some(document) => document.store().revision(),
-            None => u8::from(self.as_cart().is_some_and(|cart| cart.has_decrements())),
-        }
     }
 }
 

@@ -215,16 +215,6 @@ impl AnyState {
         Ok((!delta.is_bottom()).then_some(delta))
     }
 
-    /// The older name of [`AnyState::delta_from`].
-    ///
-    /// # Errors
-    /// Those of [`AnyState::check`].
-    #[deprecated(since = "0.1.5", note = "renamed to `delta_from`")]
-    #[inline]
-    pub fn news(&self, other: &Self) -> Result<Option<Self>, AnyError> {
-        self.delta_from(other)
-    }
-
     /// The number of visible characters that a join of `delta` would delete, or `None` if the delta changes anything
     /// but texts. The cost depends on the delta, not on the length of the texts.
     pub fn characters_deleted_by(&self, delta: &Self) -> Option<usize> {
@@ -337,26 +327,6 @@ impl AnyState {
         match &self.0 {
             Shape::Single(state) => state.has_gaps(),
             Shape::Named(parts) => parts.values().any(|part| part.has_gaps()),
-        }
-    }
-
-    /// The revision of the encoding that a reader of this state needs. A server checks it before it passes a state on
-    /// to an earlier release.
-    ///
-    /// | revision | read by | adds |
-    /// |---|---|---|
-    /// | 0 | all releases with `AnyState` | |
-    /// | 1 | 0.1.5 and later | decrements in a [`Cart`]; moves, times, defaults and removal rules in a [`Document`](crate::Document) |
-    /// | 2 | 0.1.6 and later | `PnCounterMap` |
-    /// | 3 | 0.1.7 and later | records in a document that are stored apart from those that they replace |
-    pub fn revision(&self) -> u8 {
-        match &self.0 {
-            Shape::Single(state) => state.revision(),
-            Shape::Named(parts) => parts
-                .values()
-                .map(|part| part.revision())
-                .max()
-                .unwrap_or(0),
         }
     }
 

@@ -32,7 +32,7 @@
 //! strings, numbers, booleans and bytes, and newtypes, options, lists and tuples of these. Version 3 is for all others. It
 //! stores the names of fields and variants, so serde's attributes work, and a type can change as it could in JSON.
 //!
-//! Releases up to 0.1.6 wrote version 1 for all types. Decode and encode such bytes once before you change their type.
+//! Stored bytes of any type can have version 1, which has no names. Decode and encode them once before you change their type.
 //!
 //! # Corrupt and hostile bytes
 //! Decoding never panics and takes no more memory than a small multiple of the input. It checks every
@@ -179,7 +179,7 @@ impl Kind {
         all.into_iter().find(|kind| kind.has_number(number))
     }
 
-    /// True if this release or an earlier one writes the kind as `number`.
+    /// True if `number` is the current or the legacy number of the kind.
     fn has_number(self, number: u8) -> bool {
         self as u8 == number || legacy::kind_number(self) == Some(number)
     }
@@ -356,20 +356,6 @@ fn decode_body<T: Encoded>(body: &[u8], end: usize) -> Result<T, DecodeError> {
     }
 }
 
-/// Like [`decode`], but checks the length first.
-///
-/// # Errors
-/// Those of [`decode`], and [`DecodeError::TooLarge`].
-pub fn decode_at_most<T: Encoded>(bytes: &[u8], limit: usize) -> Result<T, DecodeError> {
-    if bytes.len() > limit {
-        return Err(DecodeError::TooLarge {
-            bytes: bytes.len(),
-            limit,
-        });
-    }
-    decode(bytes)
-}
-
 fn kinds<T: Encoded>() -> Vec<Kind> {
     let mut kinds = Vec::new();
     T::kinds(&mut kinds);
@@ -404,13 +390,6 @@ pub enum DecodeError {
         /// The number of bytes after the state.
         bytes: usize,
     },
-    /// There are more bytes than the caller allows.
-    TooLarge {
-        /// The number of bytes.
-        bytes: usize,
-        /// The largest number allowed.
-        limit: usize,
-    },
 }
 
 impl fmt::Display for DecodeError {
@@ -431,7 +410,6 @@ impl fmt::Display for DecodeError {
                 padded!(f, "truncated, or not a state that a replica can have, at byte {at}")
             }
             Self::Trailing { bytes } => padded!(f, "{bytes} bytes follow the state"),
-            Self::TooLarge { bytes, limit } => padded!(f, "{bytes} bytes are more than the {limit} allowed"),
         }
     }
 }

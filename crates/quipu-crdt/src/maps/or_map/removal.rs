@@ -115,27 +115,6 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
         *self = Self::default();
         Self::default()
     }
-
-    /// The older name of [`Self::reset_key`].
-    #[deprecated(
-        since = "0.1.6",
-        note = "use `delete`, which refuses values that can leave a fragment, or `reset_key` to accept that"
-    )]
-    pub fn remove<Q: Ord + ?Sized>(&mut self, writer: &mut Writer<'_>, key: &Q) -> Self
-    where
-        K: Borrow<Q>,
-    {
-        self.reset_key(writer, key)
-    }
-
-    /// The older name of [`Self::reset_all`].
-    #[deprecated(
-        since = "0.1.6",
-        note = "use `delete_all`, which refuses values that can leave a fragment, or `reset_all` to accept that"
-    )]
-    pub fn clear(&mut self, writer: &mut Writer<'_>) -> Self {
-        self.reset_all(writer)
-    }
 }
 
 // The methods have the bound of `S`, so that the compiler suggests a replacement for a type that is not a dot store.
@@ -175,30 +154,5 @@ impl<K: Clone + Ord, S> Causal<OrMap<K, S>> {
         S: DotStore,
     {
         self.remove_unchecked(replica, OrMap::reset_all)
-    }
-
-    /// The older name of [`Causal::reset_key`].
-    #[deprecated(
-        since = "0.1.6",
-        note = "use `delete`, which refuses values that can leave a fragment, or `reset_key` to accept that"
-    )]
-    pub fn remove<Q: Ord + ?Sized>(&mut self, replica: ReplicaId, key: &Q) -> Self
-    where
-        K: Borrow<Q>,
-        S: DotStore,
-    {
-        self.reset_key(replica, key)
-    }
-
-    /// The older name of [`Causal::reset_all`].
-    #[deprecated(
-        since = "0.1.6",
-        note = "use `delete_all`, which refuses values that can leave a fragment, or `reset_all` to accept that"
-    )]
-    pub fn clear(&mut self, replica: ReplicaId) -> Self
-    where
-        S: DotStore,
-    {
-        self.reset_all(replica)
     }
 }

@@ -67,8 +67,7 @@ impl Text {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
-    /// This encoding is newer than `wire::encode`, so programs of earlier releases cannot read it. Send texts with
-    /// `wire::encode`.
+    /// This encoding is not compressed, so send texts with `wire::encode`.
     pub fn save(&self) -> Vec<u8> {
         let mut encoded = Vec::new();
         if let Some(saved) = self.saved() {

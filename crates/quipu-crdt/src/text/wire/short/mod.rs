@@ -25,7 +25,7 @@ impl Text {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
-    /// Only texts have this encoding, and releases from before its introduction cannot read it. Texts with more than
+    /// Only texts have this encoding. Texts with more than
     /// one run of characters or more than 256 bytes, such as whole texts, and empty deltas are written as
     /// `wire::encode` writes them.
     pub fn encode_short(&self) -> Vec<u8> {

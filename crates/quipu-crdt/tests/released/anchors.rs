@@ -1,48 +1,11 @@
-//! Uses of the first release's API that a later release once broke.
+//! Anchors that were stored without the field `before`.
 
-use quipu_crdt::text::{Anchor, Bias, Offset, Unit, anchor_without_before};
-use quipu_crdt::{Causal, CausalContext, Lattice, OrSet, ReplicaId, Text, UnseenDot};
+use quipu_crdt::text::{Anchor, Bias, Offset, OffsetUnit, anchor_without_before};
+use quipu_crdt::{ReplicaId, Text};
 use serde::{Deserialize, Serialize};
 
 fn alice() -> ReplicaId {
     "alice@1".parse().unwrap()
-}
-
-#[test]
-fn a_state_is_made_of_its_parts() {
-    let mut set = Causal::<OrSet<u8>>::default();
-    set.add(alice(), 1).unwrap();
-    let dot = set.dots_of(&1).next().unwrap();
-    assert_eq!(
-        Causal::from_parts((*set).clone(), set.context().clone()),
-        Ok(set.clone())
-    );
-    assert_eq!(
-        Causal::from_parts((*set).clone(), CausalContext::default()),
-        Err(UnseenDot(dot))
-    );
-    // A dot that is in the context but not in the store counts as removed.
-    let removed = Causal::from_parts(OrSet::default(), set.context().clone()).unwrap();
-    assert!(set.joined(&removed).is_empty());
-}
-
-/// A user's struct that is generic over the dot store, without a bound on it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize)]
-struct Saved<S> {
-    state: Causal<S>,
-    path: String,
-}
-
-impl<S> Saved<S> {
-    fn parts(&self) -> (&S, &str) {
-        (&self.state, &self.path)
-    }
-}
-
-#[test]
-fn a_field_for_any_causal_type_needs_no_bound() {
-    let saved = Saved::<OrSet<u8>>::default();
-    assert!(saved.parts().0.is_empty() && saved.clone() == saved);
 }
 
 /// The first release's `Anchor`: a position in a text that stays attached to a character.
@@ -72,7 +35,7 @@ fn anchors_of_the_first_release_are_read_wherever_they_are() {
     };
     text.delete(alice(), Offset::Chars(8)..Offset::Chars(9))
         .unwrap();
-    let position = |anchor: &Anchor| text.resolve(*anchor, Unit::Chars);
+    let position = |anchor: &Anchor| text.resolve(*anchor, OffsetUnit::Chars);
 
     let alone = postcard::to_allocvec(&then).unwrap();
     assert_eq!(position(&postcard::from_bytes(&alone).unwrap()), Some(8));
