@@ -28,7 +28,15 @@ export function known(name) {
   return task;
 }
 
-export const findLesson = (/** @type {string} */ name) => all.lessons.find((lesson) => lesson.name === (find(name)?.slug ?? name));
+/**
+ * Returns the lesson of a topic. A saved link may have the topic's other name.
+ * @param {string} name
+ */
+export function findLesson(name) {
+  const topic = TOPICS.find(({ formerly }) => formerly === name)?.name ?? name;
+  return all.lessons.find((lesson) => lesson.name === topic);
+}
+
 export const ofPart = (/** @type {string} */ part) => all.tasks.filter((task) => task.part === part);
 /** The tasks that go on with a lesson. */
 export const tasksOf = (/** @type {string} */ lesson) => all.tasks.filter(({ lessons }) => lessons?.includes(lesson));

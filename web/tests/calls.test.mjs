@@ -43,9 +43,9 @@ test("the first figure shows both adds, what each has read, and one write over t
 
 test("the table tells a refused swap, a stale read, and a swap in an old state", async () => {
   assert.equal(table(await scene("compare-and-swap", "solution"), 440), "expected 0; before 1; after 1; refused; it is not 0");
-  const chain = await scene("chain", "start");
-  assert.equal(table(chain, 1330), "held 2; read 1; stale; from an old state");
-  assert.equal(table(chain, 1450), "expected 1; before 2; after 2; accepted; by an old state");
+  const versioned = await scene("versioned", "start");
+  assert.equal(table(versioned, 1330), "held 2; read 1; stale; from an old state");
+  assert.equal(table(versioned, 1450), "expected 1; before 2; after 2; accepted; by an old state");
 });
 
 for (const [name, { start }] of Object.entries(FIGURES).filter(([, { start }]) => storesOf({ source: start.javascript }).length > 0)) {

@@ -28,7 +28,7 @@ const ATTACKS = {
   "stale-reads": [`${ADD}, Read at n1, Stale 5, Deliver 6`, "n1 has answered 0, but the sum was 1."],
   "compare-and-swap": ["+1 at n0, +1 at n1, Deliver 1, Deliver 2, Check", "n0 shows 1, but should show 2."],
   fences: [STALE_SWAP, "n1 has answered 0, but the sum was 1."],
-  chain: [`${ADD}, +1 at n1, Deliver 5, Deliver 6, Deliver 7, Deliver 8, Read at n0, Stale 9, Deliver 10, Stale 11, Deliver 12`, "n0 has answered 1, but the sum was 2."],
+  versioned: [`${ADD}, +1 at n1, Deliver 5, Deliver 6, Deliver 7, Deliver 8, Read at n0, Stale 9, Deliver 10, Stale 11, Deliver 12`, "n0 has answered 1, but the sum was 2."],
   "key-per-node": [STALE_SWAP, "n1 has answered 0, but the sum was 1."],
   maximum: ["+1 at n0, +1 at n1, Check", "n0 shows 1, but should show 2."],
   "g-counter": ["+1 at n0, Drop 1, Check", "n1 shows 0, but should show 1."],

@@ -26,8 +26,8 @@ const ROUTES = [
   ...readLessons().map(({ name }) => `lesson/${name}`),
   ...readChallenges().map(({ name }) => `challenge/${name}`),
   "figure/stock", "stock", "3d",
-  // Released names.
-  "task/one-per-node", "lesson/heavy-load", "figure/three-laws", "floats",
+  // Names that saved links may have.
+  "task/one-per-node", "lesson/heavy-load", "figure/three-laws", "floats", "lesson/chain", "figure/chain",
 ];
 
 /**

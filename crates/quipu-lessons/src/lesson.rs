@@ -10,8 +10,6 @@ use crate::report::Report;
 mod amnesia;
 #[path = "../topics/cart/lesson.rs"]
 mod cart;
-#[path = "../topics/chain/lesson.rs"]
-mod chain;
 #[path = "../topics/compare-and-swap/lesson.rs"]
 mod compare_and_swap;
 #[path = "../topics/fences/lesson.rs"]
@@ -70,6 +68,8 @@ mod total_views;
 mod transactions;
 #[path = "../topics/unique-viewers/lesson.rs"]
 mod unique_viewers;
+#[path = "../topics/versioned/lesson.rs"]
+mod versioned;
 
 /// Runs the lesson of a topic.
 pub fn measure(topic: &Topic, lab: &Lab<'_>) -> Result<Report, LessonError> {
@@ -78,7 +78,7 @@ pub fn measure(topic: &Topic, lab: &Lab<'_>) -> Result<Report, LessonError> {
         "stale-reads" => stale_reads::run(lab),
         "compare-and-swap" => compare_and_swap::run(lab),
         "fences" => fences::run(lab),
-        "chain" => chain::run(lab),
+        "versioned" => versioned::run(lab),
         "key-per-node" => key_per_node::run(lab),
         "maximum" => maximum::run(lab),
         "g-counter" => g_counter::run(lab),

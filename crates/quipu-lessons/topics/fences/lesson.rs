@@ -1,4 +1,4 @@
-//! A fence on another key and a fence on the sum's key, on two sequentially consistent stores.
+//! A fence and the versioned counter, on two sequentially consistent stores.
 
 use quipu_harness::history::{Options, SeqKv};
 use quipu_node::nodes::{BuiltIn, Fence, Settings};
@@ -12,26 +12,18 @@ pub(crate) fn run(lab: &Lab<'_>) -> Result<Report, LessonError> {
         seq_kv: SeqKv::Adversary,
         ..short_test()
     };
-    let other_key = built_in_with(
+    let fenced = built_in_with(
         BuiltIn::Cas,
         Settings {
             fence: Fence::Fresh,
             ..Settings::default()
         },
     );
-    let same_key = built_in(BuiltIn::Versioned);
+    let versioned = built_in(BuiltIn::Versioned);
 
-    let trusting = lab.test("fence on another key, the usual store", &other_key, &usual)?;
-    let betrayed = lab.test(
-        "fence on another key, the adversary",
-        &other_key,
-        &adversary,
-    )?;
-    let competing = lab.test(
-        "fence on the same key, the adversary",
-        &same_key,
-        &adversary,
-    )?;
+    let trusting = lab.test("fence, the usual store", &fenced, &usual)?;
+    let betrayed = lab.test("fence, the adversary", &fenced, &adversary)?;
+    let competing = lab.test("versioned counter, the adversary", &versioned, &adversary)?;
 
     Ok(Report::new(format!("{}. {WRONG_SUM}", describe(&usual)))
         .passes(&trusting.rate)

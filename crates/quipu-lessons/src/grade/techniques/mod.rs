@@ -20,7 +20,7 @@ type Experiment = fn(&Stage<'_>) -> Result<bool, SubjectError>;
 const COUNTER_TECHNIQUES: [(&str, Experiment); 12] = [
     ("in-memory", stored::counts_in_memory),
     ("compare-and-swap", stored::swaps_sum),
-    ("chain", stored::swaps_for_reads),
+    ("versioned", stored::swaps_for_reads),
     ("fence", stored::fences_reads),
     ("lock", stored::locks_sum),
     ("key-per-node", stored::keeps_key_per_node),

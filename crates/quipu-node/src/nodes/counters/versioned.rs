@@ -17,9 +17,9 @@
 //! 3. The read's version did not exist when M was written, so neither M nor an earlier map has reached it.
 //! 4. The read is answered from a map that has reached its version. That map is later than M, and includes the add.
 //!
-//! The new version is the read's *fence*, and step 3 needs it to be unique. A CAS from a value to itself changes
-//! nothing, so the store may run it on a stale state. Other solutions write to a second key before they read. That is
-//! enough for Maelstrom's store, but sequential consistency allows a store to order both before the add.
+//! Step 3 needs the read's version to be new. A CAS from a value to itself changes nothing, so the store may run it on
+//! a stale state. Other solutions use a *fence*: they write to a second key before they read. That is enough for
+//! Maelstrom's store, but sequential consistency allows a store to order both before the add.
 //!
 //! # Why adds count exactly once
 //! An entry holds a running total, not a delta, and replaces only a lower version. So a retry cannot count an add
