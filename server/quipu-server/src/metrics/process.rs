@@ -1,10 +1,12 @@
 //! The memory and the CPU time of the process.
 
 use std::path::{Path, PathBuf};
-#[cfg(target_os = "macos")]
 use std::time::Duration;
 
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike;
 use rustix::process::{Resource, getrlimit};
+use rustix::time::{ClockId, clock_gettime};
 
 /// Returns the allocated memory in bytes. Without a counting allocator, it returns the resident memory that is not
 /// backed by files.
@@ -99,59 +101,25 @@ fn cgroup_limit_files(memberships: &str) -> Vec<PathBuf> {
     files
 }
 
-/// Returns the user and system CPU time of the process in seconds, then that of this thread. Unknown times are 0.
-#[cfg(not(target_os = "macos"))]
+/// Returns the user and system CPU time of the process in seconds, then that of this thread. macOS has none for a thread.
 pub(crate) fn cpu_times() -> [Option<[f64; 2]>; 2] {
-    ["self", "thread-self"].map(|of| Some(cpu_time(of)))
+    #[cfg(target_os = "macos")]
+    let of_thread = None;
+    #[cfg(not(target_os = "macos"))]
+    let of_thread = cpu_time(UsageWho::RUSAGE_THREAD);
+
+    [cpu_time(UsageWho::RUSAGE_SELF), of_thread]
 }
 
-/// Returns the user and system CPU time of the process in seconds. `getrusage` of macOS has none for a thread.
-#[cfg(target_os = "macos")]
-pub(crate) fn cpu_times() -> [Option<[f64; 2]>; 2] {
-    use nix::sys::resource::{UsageWho, getrusage};
-    use nix::sys::time::{TimeVal, TimeValLike};
-
-    let seconds =
-        |time: TimeVal| Duration::from_micros(time.num_microseconds().unsigned_abs()).as_secs_f64();
-    let usage = getrusage(UsageWho::RUSAGE_SELF).ok();
-    [
-        usage.map(|usage| [usage.user_time(), usage.system_time()].map(seconds)),
-        None,
-    ]
+fn cpu_time(of: UsageWho) -> Option<[f64; 2]> {
+    let usage = getrusage(of).ok()?;
+    Some([usage.user_time(), usage.system_time()].map(|time| time.num_microseconds() as f64 / 1e6))
 }
 
 /// Returns the total CPU time of this thread in seconds.
-#[cfg(not(target_os = "macos"))]
 pub(crate) fn thread_cpu_time() -> f64 {
-    cpu_time("thread-self").iter().sum()
-}
-
-/// Returns the total CPU time of this thread in seconds.
-#[cfg(target_os = "macos")]
-pub(crate) fn thread_cpu_time() -> f64 {
-    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    let time = clock_gettime(ClockId::ThreadCPUTime);
     Duration::try_from(time).unwrap_or_default().as_secs_f64()
-}
-
-/// Returns the CPU time of a process or thread in seconds: user and system, or 0 if unknown.
-#[cfg(not(target_os = "macos"))]
-fn cpu_time(of: &str) -> [f64; 2] {
-    let status = std::fs::read_to_string(format!("/proc/{of}/stat")).unwrap_or_default();
-    // The program's name comes first, can contain spaces, and ends with a bracket. Times are in centiseconds.
-    let fields: Vec<&str> = status
-        .rsplit(')')
-        .next()
-        .unwrap_or_default()
-        .split_whitespace()
-        .collect();
-
-    let ticks = |at: usize| {
-        fields
-            .get(at)
-            .and_then(|field| field.parse::<u64>().ok())
-            .unwrap_or(0)
-    };
-    [ticks(11), ticks(12)].map(|ticks| ticks as f64 / 100.0)
 }
 
 #[cfg(test)]

@@ -1,12 +1,12 @@
 //! Reads and rewrites the configuration file.
 
+use std::error::Error;
 use std::fmt::Display;
 use std::fs;
 use std::io;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use quipu_store::glob_matches;
+use glob::{MatchOptions, Pattern, glob_with};
 
 use super::directives::canonical;
 use super::error::LoadError;
@@ -105,7 +105,9 @@ fn expand_into(lines: Vec<Line>, depth: usize, all: &mut Vec<Line>) -> Result<()
             .iter()
             .rfind(|line| line.name == "dir")
             .map_or("", |line| &line.value);
-        for path in glob_paths(&Path::new(dir).join(&line.value)) {
+        let paths = matching_paths(dir, &line.value)
+            .map_err(|error| line.error(format!("cannot include `{}`: {error}", line.value)))?;
+        for path in paths {
             if let Err(error) = fs::metadata(&path) {
                 return Err(line.error(format!("cannot include `{}`: {error}", path.display())));
             }
@@ -117,49 +119,18 @@ fn expand_into(lines: Vec<Line>, depth: usize, all: &mut Vec<Line>) -> Result<()
 
 /// Returns the paths that match a pattern such as `conf.d/*.conf`, in alphabetical order. A path without wildcards is
 /// returned even if it does not exist.
-fn glob_paths(pattern: &Path) -> Vec<PathBuf> {
-    let has_wildcard = |text: &[u8]| text.iter().any(|byte| b"*?[".contains(byte));
-    let mut found = pattern.iter().fold(vec![PathBuf::new()], |parents, part| {
-        let glob = part.as_bytes();
-        if !has_wildcard(glob) {
-            return parents.iter().map(|parent| parent.join(part)).collect();
-        }
-
-        let is_wanted = |name: &[u8]| {
-            glob_matches(glob, name) && name.starts_with(b".") == glob.starts_with(b".")
-        };
-        let mut paths = Vec::new();
-        for parent in parents {
-            let names = fs::read_dir(Path::new(".").join(&parent))
-                .into_iter()
-                .flatten()
-                .flatten();
-            for name in names
-                .map(|file| file.file_name())
-                .filter(|name| is_wanted(name.as_bytes()))
-            {
-                let path = parent.join(name);
-                paths.insert(paths.partition_point(|earlier| *earlier < path), path);
-            }
-        }
-        paths
-    });
-
-    // The parts after the last wildcard have not been looked up yet.
-    if has_wildcard(pattern.as_os_str().as_bytes()) {
-        found.retain(|path| !is_missing(path));
+fn matching_paths(dir: &str, pattern: &str) -> Result<Vec<PathBuf>, Box<dyn Error>> {
+    if !pattern.contains(['*', '?', '[']) {
+        return Ok(vec![Path::new(dir).join(pattern)]);
     }
-    found
-}
 
-/// Returns true if nothing has this path. A broken link or a path without access is not missing.
-fn is_missing(path: &Path) -> bool {
-    fs::symlink_metadata(path).is_err_and(|error| {
-        matches!(
-            error.kind(),
-            io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
-        )
-    })
+    let pattern = Path::new(&Pattern::escape(dir)).join(pattern);
+    let without_hidden_files = MatchOptions {
+        require_literal_leading_dot: true,
+        ..MatchOptions::new()
+    };
+    let paths = glob_with(&pattern.to_string_lossy(), without_hidden_files)?;
+    Ok(paths.collect::<Result<_, _>>()?)
 }
 
 /// Reads and parses one file, without following `include`.
@@ -300,22 +271,21 @@ mod tests {
 
     #[test]
     fn a_pattern_matches_only_existing_files() {
-        let dir = std::env::temp_dir().join(format!("quipu-include-{}", std::process::id()));
-        for name in ["with", "without"] {
+        let root = quipu_testkit::temp_dir();
+        let dir = root.path().join("[data]");
+        for name in ["b", "a", ".hidden", "empty"] {
             fs::create_dir_all(dir.join(name)).unwrap();
         }
-        for name in ["README", "with/extra.conf"] {
+        for name in ["README", "b/extra.conf", "a/extra.conf", ".hidden/extra.conf"] {
             fs::write(dir.join(name), "").unwrap();
         }
 
+        let matches = |pattern| matching_paths(dir.to_str().unwrap(), pattern).unwrap();
         assert_eq!(
-            glob_paths(&dir.join("*/extra.conf")),
-            [dir.join("with/extra.conf")]
+            matches("*/extra.conf"),
+            ["a/extra.conf", "b/extra.conf"].map(|name| dir.join(name))
         );
-        let missing = dir.join("without/extra.conf");
-        assert_eq!(glob_paths(&missing), [missing]);
-
-        fs::remove_dir_all(&dir).unwrap();
+        assert_eq!(matches("empty/extra.conf"), [dir.join("empty/extra.conf")]);
     }
 
     #[test]
