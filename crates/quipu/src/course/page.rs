@@ -10,7 +10,7 @@ use quipu_harness::workload::messages;
 use quipu_lessons::grade::Rules;
 use quipu_lessons::outline::Topic;
 use quipu_lessons::plain;
-use quipu_lessons::task::{self, Exercise, Text};
+use quipu_lessons::task::{Exercise, Text};
 
 use super::maelstrom;
 use super::progress::Progress;
