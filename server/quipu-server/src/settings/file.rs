@@ -276,7 +276,12 @@ mod tests {
         for name in ["b", "a", ".hidden", "empty"] {
             fs::create_dir_all(dir.join(name)).unwrap();
         }
-        for name in ["README", "b/extra.conf", "a/extra.conf", ".hidden/extra.conf"] {
+        for name in [
+            "README",
+            "b/extra.conf",
+            "a/extra.conf",
+            ".hidden/extra.conf",
+        ] {
             fs::write(dir.join(name), "").unwrap();
         }
 
