@@ -71,7 +71,7 @@ fn an_export_without_a_list_of_omissions_is_imported_with_a_warning() {
     // Now the key exists, so a part of the file is left out.
     let (code, output) = run_quipu_at(&site, "import old.rdb --json");
     assert!(
-        code == Some(1) && output.contains(r#""warnings":["old.rdb was exported"#),
+        code == Some(1) && output.contains(r#""warnings":["old.rdb does not list"#),
         "{output}"
     );
 }

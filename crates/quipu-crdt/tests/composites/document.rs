@@ -58,10 +58,11 @@ fn one_author_edits_a_plain_document() {
     assert_eq!(doc.get(&path!["a", "c"]), Some(Json::Counter(42)));
     assert_eq!(doc.get(&path!["a", "b", 1]), Some("y".into()));
 
+    // Only the rule that hides fragments stays.
     doc.remove_item(alice, &path!["a"]).expect("there");
     assert_eq!(
-        (doc.value(), DotStore::is_empty(doc.store())),
-        (Json::object(), true)
+        (doc.value(), DotStore::dots(doc.store()).len()),
+        (Json::object(), 1)
     );
 }
 
