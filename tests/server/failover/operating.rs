@@ -187,13 +187,16 @@ fn a_restored_or_repaired_directory_has_no_vote_but_a_moved_one_keeps_it() {
     }
 
     voters.restart(0);
-    for (name, option) in [("backup", ""), ("repaired", ""), ("moved", " --moved")] {
+    for name in ["backup", "repaired", "moved"] {
         fs::remove_dir_all(dir.join("data")).unwrap();
         fs::rename(dir.join(name), dir.join("data")).unwrap();
-        voters.sites[1].options += option;
+        if name == "moved" {
+            let restored = run_quipu(&voters.sites[1].dir, "restore --data data --moved");
+            assert_eq!(restored.0, Some(0), "{}", restored.1);
+        }
         voters.restart(1);
 
-        if option.is_empty() {
+        if name != "moved" {
             let paris = &voters.sites[0];
             wait_for(name, || {
                 problems_at(paris)

@@ -35,7 +35,7 @@ pub struct SplitCommand {
     data: Vec<PathBuf>,
 
     /// NATS address of the cluster's shared log, or of the one that it will use
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", alias = "log")]
     shared_log: Option<String>,
 
     /// File with the cluster's secret, which the shared log requires if the servers have one

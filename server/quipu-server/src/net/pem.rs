@@ -143,10 +143,11 @@ fn describe_unsupported(key: &PrivateKeyDer<'_>) -> &'static str {
 fn read(file: &Path) -> Result<String, TlsError> {
     let unreadable = |error| TlsError::file(file, PemError::Unreadable(error));
     let bytes = fs::read(file).map_err(unreadable)?;
-    if let [0x30, 0x81..=0x83, ..] = bytes[..] {
-        return Err(TlsError::file(file, PemError::Binary));
-    }
-    quipu_text_file::from_bytes(&bytes).map_err(unreadable)
+    quipu_text_file::from_bytes(&bytes).map_err(|error| match bytes[..] {
+        // The tag of a sequence, with which DER begins.
+        [0x30, ..] => TlsError::file(file, PemError::Binary),
+        _ => unreadable(error),
+    })
 }
 
 fn contains(bytes: &[u8], part: &[u8]) -> bool {
