@@ -151,6 +151,8 @@ fn an_invalid_file_prevents_a_start_but_a_running_site_keeps_its_secrets() {
     for (content, cause) in [
         ("\n", "has no secret"),
         ("new\nsesame # old", "line 2 of `secrets`"),
+        ("```text\nsesame", "line 1 of `secrets`"),
+        ("sesame\n\n~~~\n", "line 3 of `secrets`"),
     ] {
         fs::write(paris.dir.path().join("secrets"), content).unwrap();
         paris.process.until_logged(cause);

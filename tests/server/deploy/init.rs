@@ -423,6 +423,10 @@ fn passwords_and_settings_are_the_same_however_they_are_saved() {
 
     fs::write(desk.path("app.password"), b"Gr\xf6\xdfe").unwrap();
     desk.refuses("--user app", "save it as UTF-8");
+    for content in ["# note\nsesame\n", "sesame \n"] {
+        fs::write(desk.path("app.password"), content).unwrap();
+        desk.refuses("--user app", "must have only the password");
+    }
     fs::write(desk.path("paris/quipu.conf"), "port 0\n~~~\n").unwrap();
     desk.refuses("tokyo", "line 2: expected a name");
 }

@@ -95,6 +95,9 @@ pub(super) fn password<'a>(
     if password.is_empty() {
         return Err(InitError::NoPassword(files.path(name)));
     }
+    if password.contains('\n') || password.trim() != password {
+        return Err(InitError::NotOnlyPassword(files.path(name)));
+    }
     if password.contains(char::REPLACEMENT_CHARACTER) {
         return Err(InitError::PasswordEncoding(files.path(name)));
     }

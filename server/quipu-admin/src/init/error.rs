@@ -98,6 +98,8 @@ pub enum InitError {
     NoRules(String),
     #[error("`{}` has no password: write one into it, or delete it", .0.display())]
     NoPassword(PathBuf),
+    #[error("`{}` must have only the password: remove its other lines, and the spaces around it", .0.display())]
+    NotOnlyPassword(PathBuf),
     #[error("`{}` has an unknown encoding: save it as UTF-8", .0.display())]
     PasswordEncoding(PathBuf),
     #[error(

@@ -47,6 +47,10 @@ pub(crate) enum LineError {
     NoUser { file: String, line: usize },
     #[error("{file}:{line}: only comments can have another encoding: save the file as UTF-8. ")]
     Encoding { file: String, line: usize },
+    #[error(
+        "{file}:{line}: `#` begins the hash of a password here: put the comment on its own line. "
+    )]
+    Comment { file: String, line: usize },
     #[error("{file}:{line}: {error}. ")]
     Rules {
         file: String,

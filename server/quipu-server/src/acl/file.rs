@@ -148,7 +148,12 @@ pub(crate) fn parse(
         };
 
         let mut new = User::new(catalog);
-        if let Err(error) = new.apply_all(rules) {
+        if rules.contains(&"#") {
+            errors.push(LineError::Comment {
+                file: name.to_owned(),
+                line,
+            });
+        } else if let Err(error) = new.apply_all(rules) {
             errors.push(LineError::Rules {
                 file: name.to_owned(),
                 line,
@@ -300,6 +305,16 @@ mod tests {
                 "{error}"
             );
         }
+    }
+
+    #[test]
+    fn a_comment_after_a_user_is_refused_with_the_cure() {
+        let parsed = parse(catalog(), "users.acl", "\nuser ann on >sesame # note");
+        let error = parsed.err().unwrap().to_string();
+        assert!(
+            error.contains("users.acl:2: `#` begins the hash"),
+            "{error}"
+        );
     }
 
     /// Data directories store this hash. Another one would let an unchanged file replace the cluster's users.

@@ -13,7 +13,7 @@ pub(crate) enum SecretFileError {
     #[error("`{0}` has no secret: write one with `openssl rand -hex 32`")]
     Empty(PathBuf),
     #[error(
-        "line {1} of `{0}` is not a secret: write one per line, in ASCII, without spaces or quotes"
+        "line {1} of `{0}` is not a secret: write one per line, in ASCII, with a letter or digit, and without spaces or quotes"
     )]
     Line(PathBuf, usize),
 }
@@ -31,7 +31,7 @@ pub(crate) fn read(path: &Path) -> Result<Vec<String>, SecretFileError> {
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
-        if line.starts_with(['"', '\'']) || !line.bytes().all(|byte| byte.is_ascii_graphic()) {
+        if !is_secret(line) {
             return Err(SecretFileError::Line(path.to_owned(), number));
         }
         secrets.push(line.to_owned());
@@ -41,6 +41,15 @@ pub(crate) fn read(path: &Path) -> Result<Vec<String>, SecretFileError> {
         return Err(SecretFileError::Empty(path.to_owned()));
     }
     Ok(secrets)
+}
+
+/// False for a remark, for a word in quotes, and for decoration such as `---` or the fence of a Markdown block.
+fn is_secret(line: &str) -> bool {
+    line.bytes().all(|byte| byte.is_ascii_graphic())
+        && line.bytes().any(|byte| byte.is_ascii_alphanumeric())
+        && !["\"", "'", "`", "~~~"]
+            .iter()
+            .any(|it| line.starts_with(it))
 }
 
 /// Returns the first four digits of a secret's SHA-256. They tell secrets apart, and are too few to confirm a guess.
