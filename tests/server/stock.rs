@@ -208,8 +208,9 @@ fn a_copy_that_ran_beside_its_original_never_takes_over_its_units() {
         crate::backups::expect_exit(&site, &format!("restore --data data {options}"), 0);
         "lima".clone_into(&mut site.name);
         site.restart();
+        let refusal = "-UNREACHABLE 0 left at reachable sites; no link to paris (5)";
         site.client()
-            .expect(&[("QUIPU.STOCK TAKE tickets 1", "-SOLDOUT 0 left")]);
+            .expect(&[("QUIPU.STOCK TAKE tickets 1", refusal)]);
         site.kill();
     }
 }

@@ -8,8 +8,9 @@ pub(crate) fn remove_without_rule(
     replica: ReplicaId,
     path: &[Step<'_>],
 ) -> Result<DocumentState, DocumentError> {
-    let whole = document.clone().remove_item(replica, path)?;
-    let removed = whole.context().difference(&whole.store().dots());
+    let mut after = document.clone();
+    after.remove_item(replica, path)?;
+    let removed = document.store().dots().difference(&after.store().dots());
 
     let delta =
         DocumentState::from_parts(Document::default(), removed).expect("it has no live dot");

@@ -209,10 +209,10 @@ fn a_cart_keeps_only_the_history_of_its_lines() {
         "set 1 2, note 1 ada, set 1 3, decrement 1 1",
         Size::Flat,
     );
-    check("", "add 1 1, add 2 1, checkout, close 0", Size::Flat);
+    check("", "add 1 1, add 2 1, checkout, cancel 0", Size::Flat);
     check(
         "",
-        "add 1 1, checkout, close 0, add 1 1, checkout, fulfil 0",
+        "add 1 1, checkout, cancel 0, add 1 1, checkout, fulfil 0",
         Size::Flat,
     );
 }
