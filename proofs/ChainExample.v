@@ -15,7 +15,7 @@
     - [naming_is_needed]: where a tally may replace one of a later life ([grows]), a late copy of a former life's
       attempt adds twice.
 
-    Rust: the safeguards [Settling] and [Incarnation] in [crates/quipu-node/src/nodes/settings.rs], which can be
+    Rust: the remedies [Settling] and [Incarnation] in [crates/quipu-node/src/nodes/settings.rs], which can be
     switched off. *)
 
 From Coq Require Import List String Arith ZArith Lia Bool.

@@ -20,7 +20,7 @@
     ([with_incarnations_the_same_story_ends_well]), and what the theorems of CrashCounter.v except does happen
     ([amnesia_loses_what_was_never_sent]).
 
-    Rust: crates/quipu-crdt/tests/traps.rs and the simulator's safeguards, which can be switched off one by one. *)
+    Rust: crates/quipu-crdt/tests/traps.rs and the simulator's remedies, which can be switched off one by one. *)
 
 From Coq Require Import List Arith Lia.
 From Quipu Require Import Crash CrashRows CrashDots CrashCounter CrashOrSet CrashStories.

@@ -273,12 +273,13 @@ test("a user cannot replace the presence of another", async (t) => {
 function backUp(site) {
   const backup = `${newStorage()}/backup`;
   const data = site.process.spawnargs[site.process.spawnargs.indexOf("--data") + 1];
-  execFileSync(site.process.spawnfile, ["backup", backup, "--data", data]);
+  const program = site.process.spawnfile;
+  execFileSync(program, ["backup", backup, "--data", data]);
 
   return async () => {
     await site.kill();
     rmSync(data, { recursive: true });
-    execFileSync(site.process.spawnfile, ["restore", backup, "--data", data, "--new-cluster"], { stdio: "pipe" });
+    execFileSync(program, ["restore", backup, "--data", data, "--new-cluster"], { stdio: "pipe" });
     await site.start();
   };
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
-use quipu_server::settings::{self, Arity, Entry, Privacy, Setting, find, parse_line};
+use quipu_server::settings::{self, Arity, ParsedLine, Privacy, Setting, find, parse_line};
 
 use super::InitError;
 
@@ -138,7 +138,7 @@ impl SettingsFile {
     }
 }
 
-fn entry(line: &str) -> Option<Entry<'_>> {
+fn entry(line: &str) -> Option<ParsedLine<'_>> {
     parse_line(line).ok().flatten()
 }
 

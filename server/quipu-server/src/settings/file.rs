@@ -10,7 +10,7 @@ use glob::{MatchOptions, Pattern, glob_with};
 
 use super::directives::canonical;
 use super::error::LoadError;
-use super::syntax::{Entry, parse_line, quote};
+use super::syntax::{ParsedLine, parse_line, quote};
 use crate::config::files;
 
 /// The maximum depth of `include`.
@@ -228,7 +228,7 @@ fn without_users(text: &str) -> String {
         .collect()
 }
 
-fn entry(line: &str) -> Option<Entry<'_>> {
+fn entry(line: &str) -> Option<ParsedLine<'_>> {
     parse_line(line).ok().flatten()
 }
 

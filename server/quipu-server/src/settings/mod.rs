@@ -30,5 +30,5 @@ pub use error::LoadError;
 pub(crate) use error::SettingError;
 pub use setting::{Arity, Privacy, Section, Setting};
 pub use sources::{Loaded, Sources, load};
-pub use syntax::{Entry, SyntaxError, parse_line, quote};
+pub use syntax::{ParsedLine, SyntaxError, parse_line, quote};
 pub use table::{SECTIONS, find, is_credential};

@@ -41,7 +41,7 @@ pub enum SyntaxError {
 
 /// A line that sets something.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Entry<'a> {
+pub struct ParsedLine<'a> {
     /// The name, in lowercase.
     pub name: String,
     /// The words without their quotes, separated by spaces. Commas separate the values of a list.
@@ -72,7 +72,7 @@ struct Arguments<'a> {
 /// Parses a line such as `port 7002`, `Port = 7002` or `secret "one # two"  # comment`.
 ///
 /// Returns `None` for an empty line or a comment.
-pub fn parse_line(line: &str) -> Result<Option<Entry<'_>>, SyntaxError> {
+pub fn parse_line(line: &str) -> Result<Option<ParsedLine<'_>>, SyntaxError> {
     let line = line.trim_start().trim_ascii_end();
     if line.is_empty() || line.starts_with('#') {
         return Ok(None);
@@ -87,7 +87,7 @@ pub fn parse_line(line: &str) -> Result<Option<Entry<'_>>, SyntaxError> {
         "rename-command" => arguments.spelling.to_owned(),
         _ => arguments.value_of(canonical(&name))?,
     };
-    Ok(Some(Entry {
+    Ok(Some(ParsedLine {
         name,
         value,
         has_value: !arguments.words.is_empty(),
@@ -95,7 +95,7 @@ pub fn parse_line(line: &str) -> Result<Option<Entry<'_>>, SyntaxError> {
     }))
 }
 
-impl Entry<'_> {
+impl ParsedLine<'_> {
     /// Returns another line, followed by the comment of this one.
     pub fn replace_with(&self, line: &str) -> String {
         let space = if self.comment.starts_with('#') {
