@@ -44,6 +44,8 @@ pub struct Measured {
     pub unknown: u64,
     /// Additions that were refused, or abandoned after conflicts.
     pub given_up: u64,
+    /// The error of one of the additions that were not acknowledged.
+    pub error: Option<KvError>,
     /// Failed attempts of the acknowledged additions. Those of abandoned additions are not included.
     pub retries: u64,
     /// The value of the counter afterwards.
@@ -109,11 +111,12 @@ struct ClientStats {
     acknowledged: u64,
     unknown: u64,
     given_up: u64,
+    error: Option<KvError>,
     retries: u64,
     latency: Histogram<u64>,
 }
 
-/// Puts the load on an engine. `connect` opens its clients.
+/// Puts the load on an engine. `connect` opens its clients. Fails with the error of an addition if none is acknowledged.
 pub async fn measure<E, F>(load: &Load, connect: impl Fn() -> F) -> Result<Measured, KvError>
 where
     E: EngineClient,
@@ -135,6 +138,9 @@ where
     for stats in clients.join_all().await {
         total.add(&stats);
     }
+    if let Some(error) = total.error.take_if(|_| total.acknowledged == 0) {
+        return Err(error);
+    }
 
     let counter = Counter::new(&load.key, load.mechanism, 0, load.seed);
     let count = counter.read(&connect().await?, load.clients).await?;
@@ -143,6 +149,7 @@ where
         acknowledged,
         unknown,
         given_up,
+        error,
         retries,
         latency,
     } = total;
@@ -152,6 +159,7 @@ where
         acknowledged,
         unknown,
         given_up,
+        error,
         retries,
         count,
         latency,
@@ -182,8 +190,14 @@ async fn run_client<E: EngineClient>(
                     u64::try_from(begin.elapsed().as_micros()).unwrap_or(u64::MAX),
                 );
             }
-            Err(error) if error.is_definite() => stats.given_up += 1,
-            Err(_) => stats.unknown += 1,
+            Err(error) => {
+                if error.is_definite() {
+                    stats.given_up += 1;
+                } else {
+                    stats.unknown += 1;
+                }
+                stats.error.get_or_insert(error);
+            }
         }
     }
 }
@@ -200,6 +214,7 @@ impl ClientStats {
             acknowledged: 0,
             unknown: 0,
             given_up: 0,
+            error: None,
             retries: 0,
             latency: histogram(),
         }
@@ -210,6 +225,7 @@ impl ClientStats {
         self.acknowledged += other.acknowledged;
         self.unknown += other.unknown;
         self.given_up += other.given_up;
+        self.error = self.error.take().or_else(|| other.error.clone());
         self.retries += other.retries;
         // Both histograms have the same bounds, so adding them loses no value.
         self.latency += &other.latency;
@@ -231,6 +247,10 @@ mod tests {
 
     /// Runs a load whose replies pass through `wire`, a fault injector. The final count is read without faults.
     fn measured(mechanism: Mechanism, wire: &Wire) -> Measured {
+        try_measure(mechanism, wire).unwrap()
+    }
+
+    fn try_measure(mechanism: Mechanism, wire: &Wire) -> Result<Measured, KvError> {
         let memory = Memory::new(&Settings::default());
         let load = Load {
             key: "count".to_owned(),
@@ -249,7 +269,14 @@ mod tests {
             };
             Ok(memory.with_wire(&wire, Duration::from_millis(5)))
         };
-        block_on(measure(&load, connect)).unwrap().unwrap()
+        block_on(measure(&load, connect)).unwrap()
+    }
+
+    #[test]
+    fn a_load_without_any_acknowledgement_is_an_error() {
+        let wire = Wire::default();
+        wire.hold_after(0);
+        assert!(try_measure(Mechanism::Own(Own::AtomicAdd), &wire).is_err());
     }
 
     #[test]
@@ -276,7 +303,7 @@ mod tests {
         wire.hold_after(20);
         let mut measured = measured(Mechanism::Own(Own::AtomicAdd), &wire);
         assert_eq!(measured.acknowledged, 20);
-        assert!(measured.unknown > 0);
+        assert!(measured.unknown > 0 && measured.error.is_some());
         measured.count = 19;
         assert_eq!(measured.verdict(), Verdict::Lost(1));
         measured.count = 20 + i128::from(measured.unknown) + 2;

@@ -4,6 +4,7 @@ mod report;
 mod row;
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher, RandomState};
 use std::io::{self, IsTerminal, Write};
 use std::path::Path;
 use std::time::Duration;
@@ -262,16 +263,15 @@ impl EngineFlags {
             Engine::connect(&url, &client).await
         };
 
+        // A running server still has the keys of earlier runs.
+        let run = RandomState::new().hash_one(());
         for clients in &self.clients {
             for mechanism in Mechanism::all(setting.kind.own_mechanisms()) {
                 rows.bar.update(rows.done, || {
                     format!("{setting} {mechanism} {clients} clients")
                 });
                 let load = Load {
-                    key: format!(
-                        "compare-{}-{round}-{mechanism}-{clients}",
-                        std::process::id()
-                    ),
+                    key: format!("compare-{run:016x}-{round}-{mechanism}-{clients}"),
                     mechanism,
                     clients: usize::from(*clients),
                     duration,

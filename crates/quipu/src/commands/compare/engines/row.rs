@@ -114,6 +114,16 @@ pub(super) fn table(rows: &[Row]) -> String {
             run.retries_per_add(),
             row.verdict(),
         );
+        if let Some(error) = &run.error {
+            let (failed, all) = (
+                run.given_up + run.unknown,
+                run.given_up + run.unknown + run.acknowledged,
+            );
+            let _ = writeln!(
+                text,
+                "  {failed} of {all} adds have failed, such as with: {error}"
+            );
+        }
     }
 
     if let Some(lossy) = rows
