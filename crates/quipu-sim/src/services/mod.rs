@@ -1,7 +1,7 @@
 //! Models of Maelstrom's key-value services, including the stale answers that their consistency models allow.
 //!
-//! `lin-kv` and `lin-tso` are linearizable. `lww-kv` has two replicas that exchange data only when they are asked
-//! something. `seq-kv` is sequentially consistent: *some* total order of all operations keeps each caller's own order
+//! `lin-kv` and `lin-tso` are linearizable. `lww-kv` has two replicas that never exchange data.
+//! `seq-kv` is sequentially consistent: *some* total order of all operations keeps each caller's own order
 //! and explains every answer, but it need not follow real time. A [`SeqKvModel`] selects how `seq-kv` uses this
 //! freedom: like the original, bugs included; randomly; lazily; or as unhelpfully as allowed.
 

@@ -1,7 +1,7 @@
-//! `lww-kv`: two replicas, last writer wins.
+//! `lww-kv`: two replicas, on each of which the last writer wins.
 //!
-//! Every request first merges one random replica into a random one, possibly itself, then runs on a random one.
-//! Without requests nothing is exchanged. A caller reads its own last write about every second time.
+//! Each request runs on a random replica, and the replicas never exchange data: Maelstrom computes their merge, and then
+//! discards it. So half of all reads miss a single write for ever.
 
 use std::collections::BTreeMap;
 
@@ -12,19 +12,11 @@ use super::{RefusedSwap, Served};
 
 /// The replicas. Maelstrom has two, although its documentation says otherwise.
 #[derive(Debug)]
-pub(super) struct Replicas([Replica; 2]);
-
-/// One copy of the store, with its Lamport clock.
-#[derive(Clone, Debug, Default)]
-struct Replica {
-    clock: u64,
-    /// The timestamp and the value of each key.
-    entries: BTreeMap<Value, (u64, Value)>,
-}
+pub(super) struct Replicas([BTreeMap<Value, Value>; 2]);
 
 impl Replicas {
-    pub(super) fn new() -> Self {
-        Self([Replica::default(), Replica::default()])
+    pub(super) const fn new() -> Self {
+        Self([BTreeMap::new(), BTreeMap::new()])
     }
 
     /// Carries out one request; no answer if the store does not know such a request.
@@ -33,40 +25,17 @@ impl Replicas {
             return Served::default();
         };
 
-        let source = rng.index(self.0.len());
-        let target = rng.index(self.0.len());
-        if source != target {
-            self.merge(source, target);
-        }
-
         let replica = &mut self.0[rng.index(2)];
-        let stored = replica.entries.get(key).map(|(_, value)| value);
+        let stored = replica.get(key);
         let evaluation = evaluate(stored, &without_creation(request));
         let refusal = RefusedSwap::of(Service::LwwKv, request, stored);
         if let Some(value) = evaluation.put {
-            replica.entries.insert(key.clone(), (replica.clock, value));
-            replica.clock += 1;
+            replica.insert(key.clone(), value);
         }
         Served {
             answer: Some(evaluation.answer),
             refusal,
             observation: None,
-        }
-    }
-
-    fn merge(&mut self, source: usize, target: usize) {
-        let from = self.0[source].clone();
-        let into = &mut self.0[target];
-        into.clock = into.clock.max(from.clock);
-        for (key, entry) in from.entries {
-            // At equal timestamps the source wins.
-            let is_target_newer = into
-                .entries
-                .get(&key)
-                .is_some_and(|(timestamp, _)| *timestamp > entry.0);
-            if !is_target_newer {
-                into.entries.insert(key, entry);
-            }
         }
     }
 }

@@ -373,6 +373,16 @@ fn lww_kv_shows_a_caller_its_own_write_about_every_second_time() {
 }
 
 #[test]
+fn half_of_the_reads_of_lww_kv_miss_a_write_for_ever() {
+    let mut services = services(SeqKvModel::Maelstrom, 5);
+    services.handle(Service::LwwKv, N0, &write("x", 1), Intent::Unknown);
+    let missed = fraction_of_seeds(5000, |_| {
+        read_int(&mut services, Service::LwwKv, N0, "x").is_none()
+    });
+    assert!((0.45..0.55).contains(&missed), "{missed}");
+}
+
+#[test]
 fn lww_kv_does_not_create_by_swapping() {
     let mut services = services(SeqKvModel::Maelstrom, 5);
     let answer = services
