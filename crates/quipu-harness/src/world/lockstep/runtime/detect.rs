@@ -41,6 +41,8 @@ pub(super) fn detect(
     program: &Path,
     arguments: &[String],
 ) -> Result<(Kind, Invocation), RuntimeError> {
+    let first_argument = arguments.first().map(Path::new);
+    check_runtime(program, [program].into_iter().chain(first_argument))?;
     if let Some(found) = interpreter_command(program, arguments)? {
         return Ok(found);
     }
@@ -66,6 +68,11 @@ pub(super) fn detect(
     }
 
     let bytes = read(&path)?;
+    // An escript is a shebang in front of an archive.
+    let head = String::from_utf8_lossy(&bytes[..bytes.len().min(200)]);
+    let interpreter = shebang(&head).and_then(|line| command_args(line).next());
+    check_runtime(program, interpreter.map(Path::new))?;
+
     if bytes.starts_with(WASM_HEADER) {
         return Ok((Kind::Wasi, as_given));
     }
@@ -103,6 +110,12 @@ pub(super) fn detect(
 /// Recognizes the program of a process that was observed.
 pub(super) fn detect_process(process: &Invocation) -> Result<Kind, RuntimeError> {
     let executable = &process.executable;
+    // `tsx` starts Node with a loader from its package.
+    let loaders = process.arguments.iter().filter_map(|it| {
+        let (_, package) = it.to_str()?.rsplit_once("node_modules/")?;
+        package.split('/').next().map(Path::new)
+    });
+    check_runtime(executable, loaders.chain([executable.as_path()]))?;
     let has_script = || {
         let mut arguments = process.arguments.iter();
         arguments.any(|it| Language::of_extension(it.as_ref()) == Some(Language::JavaScript))
@@ -119,6 +132,40 @@ pub(super) fn detect_process(process: &Invocation) -> Result<Kind, RuntimeError>
         language,
         main: process.first_file(),
     })
+}
+
+/// The names of runtimes that cannot be simulated, each with the reason and the cure.
+const FOREIGN_RUNTIMES: [(&[&str], &str, &str); 3] = [
+    (
+        &["bun", "deno"],
+        "Quipu simulates JavaScript only in Node",
+        "Run the script with Node",
+    ),
+    (
+        &["tsx", "ts-node"],
+        "TypeScript's loader compiles in other processes and threads",
+        "Compile it to JavaScript, and name that script",
+    ),
+    (
+        &["escript", "elixir", "beam.smp"],
+        "Quipu cannot simulate Erlang's virtual machine",
+        SUPPORTED,
+    ),
+];
+
+/// Rejects a program if one of `commands` is a foreign runtime.
+fn check_runtime<'a>(
+    program: &Path,
+    commands: impl IntoIterator<Item = &'a Path>,
+) -> Result<(), RuntimeError> {
+    for command in commands {
+        let is_named = |names: &[&str]| names.iter().any(|name| command.ends_with(name));
+        if let Some((_, cause, hint)) = FOREIGN_RUNTIMES.iter().find(|(names, ..)| is_named(names))
+        {
+            return Err(unsupported(program, cause, hint));
+        }
+    }
+    Ok(())
 }
 
 /// Returns the language of an executable that is Python or Node. A name without a directory is taken at its word.

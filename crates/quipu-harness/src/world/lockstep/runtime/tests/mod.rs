@@ -264,6 +264,28 @@ fn programs_are_recognized_however_they_are_named() {
 }
 
 #[test]
+fn a_foreign_runtime_is_refused_with_its_own_reason() {
+    let project = Project::new("foreign");
+    for (program, reason) in [
+        (
+            project.executable("bun", b"\x7fELF__asan_init"),
+            "only in Node",
+        ),
+        (
+            project.executable("tsx", "#!/usr/bin/env node\n"),
+            "Compile it to JavaScript",
+        ),
+        (
+            project.executable("counter", b"#!/usr/bin/env escript\nPK\x03\x04\0"),
+            "Erlang",
+        ),
+    ] {
+        let error = detect::detect(&program, &[]).unwrap_err().to_string();
+        assert!(error.contains(reason), "{error}");
+    }
+}
+
+#[test]
 fn arbitrary_files_are_recognized_or_refused_without_a_panic() {
     let project = Project::new("arbitrary");
     let pieces: [&[u8]; 12] = [
