@@ -26,6 +26,12 @@ pub fn with_commas(number: u128) -> String {
     text
 }
 
+/// A share in per cent, with two decimals. It is rounded down, so that only the whole is 100.
+pub fn percentage(part: u64, whole: u64) -> String {
+    let hundredths = (10_000 * part).checked_div(whole).unwrap_or(10_000);
+    format!("{}.{:02}", hundredths / 100, hundredths % 100)
+}
+
 /// The verb after a number of things: `1 read is`, `2 reads are`.
 pub fn are(count: usize) -> &'static str {
     if count == 1 { "is" } else { "are" }

@@ -215,6 +215,8 @@ pub(super) const CHECK: &[Step] = &[
 pub(super) const RELEASE: &[Step] = &[
     step("verdicts", "Judge every algorithm with every habit and launcher, for challenge 4 and the CRDT tasks",
         &[CC, GO, JDK, NODE, PYTHON, RUBY], verdicts).reading(HARNESS),
+    step("luck", "Run the official test with 200 seeds on each counter with a timer that passes challenge 4", &[NODE], luck)
+        .reading(HARNESS).computing(),
     step("samples", "Run the server's simulator without CI's ceiling on seeds", &[], samples)
         .reading(Inputs::of(groups::STORE)).computing(),
     step("new-seeds", "Run the server's simulator on new, random seeds for 15 minutes", &[], new_seeds)
@@ -383,6 +385,11 @@ fn verdicts(root: &Path) -> Result<()> {
     run(rust_tests::runner_without_timeout(root, "cli")?
         .arg("projects::verdicts::")
         .env("QUIPU_EXHAUSTIVE", "1"))
+}
+
+/// Step `luck`: compares the verdicts of challenge 4 with many runs of its official test.
+fn luck(root: &Path) -> Result<()> {
+    run(rust_tests::runner_without_timeout(root, "cli")?.arg("projects::timers::"))
 }
 
 /// Step `samples`: no search has a ceiling here, and the shortest ones get more seeds than they ask for.

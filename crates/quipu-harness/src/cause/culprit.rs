@@ -3,7 +3,7 @@
 use quipu_sim::Endpoint;
 
 use crate::check::{CauseKind, Checked, FindingName, Validity};
-use crate::history::{Operation, Options, Run, StderrTail};
+use crate::history::{MistakeKind, Operation, Options, Run, StderrTail};
 
 /// The index of an operation whose reply, or lack of one, fails a check. It comes from the first failed check that
 /// names one. The checks in `checked.reads` come last, and count only in a strict run or as the goal of a challenge.
@@ -28,9 +28,10 @@ pub(crate) fn wrong_reply(options: &Options, run: &Run, checked: &Checked) -> Op
 }
 
 /// The stderr log to show for a failed run: that of the node at fault, even if it is empty, or else the first log.
-/// `None` if the run is valid, or if no node wrote anything.
+/// `None` if the run is valid, if no node wrote anything, or if one has exited: that mistake has its stderr.
 pub(crate) fn log(options: &Options, run: &Run, checked: &Checked) -> Option<StderrTail> {
-    if checked.verdict == Validity::Valid {
+    let has_exit = run.mistakes.iter().any(|it| it.kind == MistakeKind::Exited);
+    if checked.verdict == Validity::Valid || has_exit {
         return None;
     }
 

@@ -8,8 +8,8 @@ use quipu_sim::{Endpoint, Fault, LossCause, Observation, TraceEvent, TraceKind};
 
 use super::fold::{StepRole, fold};
 use super::{overtaking, words};
-use crate::check::{Checked, Validity};
-use crate::history::{Operation, Run, StepStderr};
+use crate::check::{Checked, ReadCheck, Validity};
+use crate::history::{Operation, Options, Run, StepStderr};
 use crate::text::escaped;
 
 /// The number of panics and exceptions that a story always shows: the first ones, and the last one.
@@ -315,6 +315,28 @@ const fn loss_reason(cause: LossCause) -> &'static str {
 
 /// The verdict, in sentences.
 fn verdict(run: &Run, checked: &Checked) -> Vec<String> {
+    let mut lines = results(run, checked, |_| true);
+    if lines.is_empty() {
+        let count = run.history.iter().filter(|op| Operation::is_ok(op)).count();
+        lines.push(match count {
+            1 => "Result: the successful operation is correct.".into(),
+            _ => format!("Result: all {count} successful operations are correct."),
+        });
+    }
+    lines
+}
+
+/// The results of the checks that fail a run, without the goals of its challenge.
+pub(crate) fn failed_checks(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
+    let mut lines = results(run, checked, |check| {
+        options.strict || checked.has_goal(check.name)
+    });
+    lines.retain(|line| !line.starts_with("Result: Not "));
+    lines
+}
+
+/// The sentences of the findings, and of the violated checks of reads that `counts` selects.
+fn results(run: &Run, checked: &Checked, counts: impl Fn(&ReadCheck) -> bool) -> Vec<String> {
     // If the workload's own check has failed, report only its finding, which is the most specific.
     let has_failed = checked.workload().validity == Validity::Invalid;
     let findings = if has_failed {
@@ -334,7 +356,8 @@ fn verdict(run: &Run, checked: &Checked) -> Vec<String> {
     // A wrong final read is reported once, even if it violates further checks.
     let is_reported =
         |op: &Operation| op.is_final && checked.workload().wrong_finals.contains(&op.process);
-    for check in checked.reads.iter().filter(|check| check.violations > 0) {
+    let violated = checked.reads.iter().filter(|check| check.violations > 0);
+    for check in violated.filter(|check| counts(check)) {
         lines.extend(
             check
                 .examples
@@ -342,14 +365,6 @@ fn verdict(run: &Run, checked: &Checked) -> Vec<String> {
                 .find(|example| !run.history.get(example.operation).is_some_and(is_reported))
                 .map(|example| format!("Result ({}): {}.", check.name, example.text)),
         );
-    }
-
-    if lines.is_empty() {
-        let count = run.history.iter().filter(|op| Operation::is_ok(op)).count();
-        lines.push(match count {
-            1 => "Result: the successful operation is correct.".into(),
-            _ => format!("Result: all {count} successful operations are correct."),
-        });
     }
     lines
 }

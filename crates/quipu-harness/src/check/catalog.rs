@@ -142,6 +142,8 @@ pub enum GoalName {
     FailedCas,
     /// The nodes use `seq-kv`, and no other store.
     SeqKvRequests,
+    /// The nodes use no store.
+    NoStore,
     /// A restart loses no add.
     Stateless,
     /// Overlapping adds each count once.
@@ -171,6 +173,7 @@ impl GoalName {
             Self::MessageBytes => "message-bytes",
             Self::FailedCas => "failed-cas",
             Self::SeqKvRequests => "seq-kv-requests",
+            Self::NoStore => "no-store",
             Self::Stateless => "stateless",
             Self::OverlappingRequests => "overlapping-requests",
             Self::FreshReads => "fresh-reads",

@@ -36,6 +36,16 @@ impl Cause {
         self.support.is_proof()
     }
 
+    /// The sentence with its label and a full stop, as it ends a story.
+    pub fn statement(&self) -> String {
+        let label = if self.is_sure() {
+            "Cause"
+        } else {
+            "Possible cause"
+        };
+        format!("{label}: {}.", self.sentence)
+    }
+
     /// A cause that is not verified and has no messages yet.
     pub(crate) const fn possible(kind: CauseKind, lesson: &'static str, sentence: String) -> Self {
         Self {

@@ -4,6 +4,7 @@
 //! of 6c has no latency, so hardly any read falls between two such messages. Its extra run therefore has one register,
 //! and latencies that reorder messages.
 
+use quipu_node::Rng;
 use quipu_node::nodes::BuiltIn;
 use serde::{Deserialize, Serialize};
 
@@ -196,6 +197,37 @@ impl Challenge {
                 ]
             }
         }
+    }
+}
+
+/// The seconds of load and the requests per second of the seeded runs. The longer ones let slow timers fire under load.
+const SEEDED_LOADS: [(u64, f64); 3] = [(2, 100.0), (6, 30.0), (11, 15.0)];
+
+/// The number of seeded runs.
+const SEEDED_RUNS: usize = 12;
+
+impl Options {
+    /// Short versions of this official run with other seeds, if its challenge has them. Whether a counter passes one
+    /// run depends on the luck of its store, and these give it more chances to fail.
+    pub fn seeded_runs(&self) -> Vec<Self> {
+        if self.challenge != Some(Challenge::Counter) {
+            return Vec::new();
+        }
+
+        let mut seeds = Rng::new(self.seed);
+        let run = |&(time_limit, rate): &(u64, f64)| Self {
+            time_limit,
+            rate,
+            nemesis_interval: time_limit as f64 / 2.0,
+            seed: seeds.below(1_000_000),
+            ..self.clone()
+        };
+        SEEDED_LOADS
+            .iter()
+            .cycle()
+            .take(SEEDED_RUNS)
+            .map(run)
+            .collect()
     }
 }
 

@@ -6,7 +6,7 @@ use quipu_node::Time;
 use quipu_sim::Fault;
 use serde::Serialize;
 
-use super::Run;
+use super::{NemesisKind, Options, Run};
 
 /// A fault from its start to its end.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -117,6 +117,14 @@ pub fn occurred(run: &Run) -> Vec<Occurred> {
         }
     }
     occurred
+}
+
+/// True if the options ask for partitions, but none has cut a link.
+pub fn lacks_partition(options: &Options, run: &Run) -> bool {
+    options.nemesis.contains(&NemesisKind::Partition)
+        && occurred(run)
+            .iter()
+            .all(|faults| faults.kind != "partition")
 }
 
 /// Applies a fault event to the descriptions of the active faults. The list has at most one entry of each kind.

@@ -26,7 +26,7 @@ use super::store::{Served, Store};
 use crate::history::{Action, Answer, CLIENT_TIMEOUT, Operation, first_client};
 use crate::workload::{ClientView, Rules, rules};
 use crate::world::label;
-use crate::world::stepped::{Message, Start};
+use crate::world::stepped::{Message, Start, Stopped};
 
 /// The duration of a step.
 const STEP_TIME: Duration = Duration::from_millis(1);
@@ -55,6 +55,8 @@ pub(super) struct Cluster {
     pub(super) idle_nodes_lag: bool,
     /// The nodes that have not asked `seq-kv` since the quiet time began, if those lag.
     pub(super) idle: BTreeSet<u16>,
+    /// The number of further stale answers that each node gets, whenever it is behind.
+    pub(super) stale_polls: BTreeMap<u16, u8>,
     /// True if the current step is background work.
     is_background: bool,
     pub(super) calls: Vec<Call>,
@@ -72,8 +74,18 @@ pub(super) struct Crash {
     pub(super) at: Time,
     /// The event, as a sentence without a full stop.
     pub(super) sentence: Rc<str>,
-    /// True if only the content of a reply is wrong.
-    pub(super) is_malformed_reply: bool,
+    pub(super) kind: CrashKind,
+}
+
+/// The kinds of [`Crash`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CrashKind {
+    /// This node has exited, after it had answered `init`.
+    Exit(u16),
+    /// Only the content of a reply is wrong.
+    MalformedReply,
+    /// A node does not start, or prints something that nobody can receive.
+    Protocol,
 }
 
 /// A node of a cluster.
@@ -202,6 +214,7 @@ impl Cluster {
             lagging: BTreeSet::new(),
             idle_nodes_lag: false,
             idle: BTreeSet::new(),
+            stale_polls: BTreeMap::new(),
             is_background: true,
             calls: Vec::new(),
             faults: Vec::new(),
@@ -595,9 +608,14 @@ impl Cluster {
     ) -> Result<(), Halt> {
         let store = self.stores.entry(service).or_default();
         let is_lagging = service == Service::SeqKv && self.lagging.contains(&node);
-        let state = match answering {
-            Answering::Stale(state) => state,
+        let is_behind = service == Service::SeqKv && store.position(node) < store.newest();
+        let state = match (answering, self.stale_polls.get_mut(&node)) {
+            (Answering::Stale(state), _) => state,
             _ if is_lagging => store.position(node),
+            (_, Some(left @ 1..)) if is_behind => {
+                *left -= 1;
+                store.oldest_state(node)
+            }
             _ => store.newest(),
         };
 
@@ -736,12 +754,13 @@ impl Cluster {
         let member = &mut self.members[usize::from(node)];
         member.history = reaction.crash.is_none().then_some(reaction.history);
         member.deadline = reaction.deadline.map(|deadline| deadline - member.lead);
-        if let Some(clause) = &reaction.crash {
-            if member.is_ready {
-                self.note_crash(node, clause);
-            } else {
-                self.note_crash(node, &format!("does not answer `init`, but {clause}"));
+        match &reaction.crash {
+            Some(stopped) if !member.is_ready => {
+                self.note_crash(node, &format!("does not answer `init`, but {stopped}"));
             }
+            Some(Stopped::Exited(clause)) => self.end_with(CrashKind::Exit(node), node, clause),
+            Some(stopped) => self.note_crash(node, &stopped.to_string()),
+            None => {}
         }
 
         for packet in &reaction.sent {
@@ -785,23 +804,23 @@ impl Cluster {
         match check_reply(self.calls[index].shape, &packet.fields) {
             Ok(reply) => self.calls[index].reply = Some((self.stamp(), reply)),
             Err(error) => {
-                let at = self.stamp();
-                self.crash.get_or_insert_with(|| Crash {
-                    at,
-                    sentence: format!("n{node} sends a malformed reply: {error}").into(),
-                    is_malformed_reply: true,
-                });
+                let clause = format!("sends a malformed reply: {error}");
+                self.end_with(CrashKind::MalformedReply, node, &clause);
             }
         }
     }
 
-    /// Ends the execution with a crash of a node, which `clause` describes.
+    /// Ends the execution with a node's breach of the protocol, which `clause` describes.
     pub(super) fn note_crash(&mut self, node: u16, clause: &str) {
+        self.end_with(CrashKind::Protocol, node, clause);
+    }
+
+    fn end_with(&mut self, kind: CrashKind, node: u16, clause: &str) {
         let at = self.stamp();
         self.crash.get_or_insert_with(|| Crash {
             at,
             sentence: format!("n{node} {clause}").into(),
-            is_malformed_reply: false,
+            kind,
         });
     }
 

@@ -1,12 +1,13 @@
 //! The end of an execution: a quiet time without faults, the final reads, and the verdict.
 //!
 //! The ending makes no choices. Messages arrive in order, and `seq-kv` answers from its newest state, so a counter that
-//! catches up by polling is right. There are two exceptions:
+//! catches up by polling is right. There are three exceptions:
 //!
 //! - A final read that a node sends while its own write is still in flight overtakes that write, because a fence that is
 //!   not awaited must not count.
 //! - If idle nodes lag, a node that has not asked the store during the quiet time gets the oldest state that it may,
 //!   until it changes the store. Only a wrong value counts then, because a node that waits to catch up is right.
+//! - The schedule of [stale polls](super::timers) gives each node a number of stale answers first.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,8 +17,8 @@ use quipu_sim::{Endpoint, Fault, TraceKind};
 
 use super::cluster::{Answering, Cluster, Crash, Transit};
 use super::nodes::{Halt, Nodes};
-use super::spec::Spec;
-use crate::check::Validity;
+use super::spec::{QUIET_TIME, Spec};
+use crate::check::{Checked, ReadCheckName, Validity};
 use crate::history::{Action, CLIENT_TIMEOUT, Operation};
 use crate::workload::{ClientView, check, is_unavailability, value_text};
 
@@ -29,8 +30,7 @@ const INIT_TIMEOUT: Duration = Duration::from_secs(10);
 const INSTANT_ROUNDS: u32 = 25;
 const LATENCY: Duration = Duration::from_millis(5);
 
-/// The quiet time of the official tests. A longer wait ends early once the nodes have taken [`MAX_QUIET_STEPS`].
-const QUIET_TIME: Duration = Duration::from_secs(10);
+/// The number of steps after which a wait ends early, once it has lasted for [`QUIET_TIME`].
 const MAX_QUIET_STEPS: u64 = 1000;
 
 /// The number of steps in five quiet seconds above which nodes count as busy.
@@ -471,5 +471,13 @@ impl Cluster {
 pub(super) fn is_wrong(spec: &Spec, history: &[Operation], faults: &[(Time, Fault)]) -> bool {
     let checked = check(&spec.options, history, faults);
     checked.workload().validity == Validity::Invalid
+        || has_wrong_commit(&checked)
         || checked.kinds.iter().any(|kind| !is_unavailability(kind))
+}
+
+/// True if a log has forgotten a committed offset, or has listed one that nobody committed.
+pub(super) fn has_wrong_commit(checked: &Checked) -> bool {
+    let names = [ReadCheckName::CommitsKept, ReadCheckName::CommittedOffsets];
+    let mut checks = checked.reads.iter();
+    checks.any(|check| names.contains(&check.name) && check.violations > 0)
 }

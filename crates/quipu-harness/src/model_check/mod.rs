@@ -22,7 +22,7 @@
 //! | `timed`, `interleavings` | the steps of [`search`], and the order in which it tries them |
 //! | `untimed`, `exhaustive` | the same for [`exhaust`] |
 //! | `replicas` | a shortcut through every order of merges, for nodes that answer from memory and gossip |
-//! | `schedules` | a few long executions |
+//! | `schedules`, `timers` | a few long executions, with rivals, a slow store, or work on a timer |
 //! | `ending` | the quiet time, the final reads and the verdict on an execution |
 //! | `counterexample` | a confirmed failure, the step that goes wrong, and its cause |
 //! | `coverage` | the executions that were searched |
@@ -46,11 +46,12 @@ mod schedules;
 mod spec;
 mod store;
 mod timed;
+mod timers;
 mod untimed;
 
 use std::ops::ControlFlow;
 
-pub use counterexample::Counterexample;
+pub use counterexample::{Breakdown, Counterexample};
 pub use coverage::{Coverage, Level, Limit};
 pub use exhaustive::{Refutation, SearchStats, Verdict, exhaust, unlucky_seed};
 pub use explorer::Count;
@@ -120,13 +121,22 @@ fn find_failure(
     limits: Limits,
     coverage: &mut Coverage,
 ) -> Result<Option<Counterexample>, Halt> {
+    // A lost update is the more basic mistake, so a counter that may have both is searched for that first.
+    let mut stale = timers::stale_final_read(nodes, spec, coverage)?;
+    if let Some(found) = stale.take_if(|it| !it.has_blind_write()) {
+        return Ok(Some(found));
+    }
+
     let mut scenarios = scenario::of_interleavings(spec, limits);
     if let Some(found) = replicas::search(nodes, spec, limits, &mut scenarios, coverage)? {
         return Ok(Some(found));
     }
 
     let mut interleavings = interleavings::Search::new(spec, limits, scenarios);
-    if let Some(found) = interleavings.run(nodes, Stage::First, coverage)? {
+    if let Some(found) = interleavings.run(nodes, Stage::First, coverage)?.or(stale) {
+        return Ok(Some(found));
+    }
+    if let Some(found) = schedules::list_commit(nodes, spec, coverage)? {
         return Ok(Some(found));
     }
     if let Some(found) = schedules::lose_swaps(nodes, spec, coverage)? {
@@ -135,7 +145,13 @@ fn find_failure(
     if let Some(found) = interleavings.run(nodes, Stage::Deepening, coverage)? {
         return Ok(Some(found));
     }
-    schedules::add_at_once(nodes, spec, coverage)
+    if let Some(found) = schedules::add_at_once(nodes, spec, coverage)? {
+        return Ok(Some(found));
+    }
+    if let Some(found) = timers::add_during_writes(nodes, spec, coverage)? {
+        return Ok(Some(found));
+    }
+    timers::add_during_reads(nodes, spec, coverage)
 }
 
 /// The result of a part of a search for its caller. A limit is no error.

@@ -58,8 +58,8 @@ pub(super) struct Reaction {
     pub(super) history: HistoryId,
     pub(super) sent: Vec<Rc<Packet>>,
     pub(super) deadline: Option<Time>,
-    /// The clause that describes its crash, if it has crashed.
-    pub(super) crash: Option<String>,
+    /// The reason for its end, if it has exited or broken the protocol.
+    pub(super) crash: Option<Stopped>,
     /// Its lines on stderr. Only [fresh nodes](Nodes::on_fresh_nodes) keep them.
     pub(super) stderr: Vec<String>,
 }
@@ -202,14 +202,14 @@ impl<'a> Nodes<'a> {
                     stderr,
                 }
             }
-            Err(Stopped::Crashed(clause)) => Reaction {
+            Err(Stopped::Unusable(reason)) => return Err(Halt::Unusable(reason)),
+            Err(stopped) => Reaction {
                 history: next,
                 sent: Vec::new(),
                 deadline: None,
-                crash: Some(clause),
+                crash: Some(stopped),
                 stderr,
             },
-            Err(Stopped::Unusable(reason)) => return Err(Halt::Unusable(reason)),
         };
 
         let reaction = Rc::new(reaction);
@@ -292,7 +292,7 @@ impl<'a> Nodes<'a> {
             if let Err(error) = instance.step(*now, message.as_ref()) {
                 return Err(Halt::Unusable(match error {
                     Stopped::Unusable(reason) => reason,
-                    Stopped::Crashed(clause) => format!(
+                    Stopped::Exited(clause) | Stopped::Crashed(clause) => format!(
                         "n{} is not deterministic: with inputs that it has handled before, it {clause}",
                         start.node
                     ),

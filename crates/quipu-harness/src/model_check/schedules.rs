@@ -1,4 +1,4 @@
-//! Fixed schedules of counters. Each reacts to the node's requests, so it needs no search.
+//! Fixed schedules of counters and logs. Each reacts to the node's requests, so it needs no search.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -13,6 +13,7 @@ use super::footprint::Footprint;
 use super::nodes::{Halt, Nodes};
 use super::recording::Recording;
 use super::spec::Spec;
+use crate::check::reads::REPLICATION_LAG;
 use crate::history::Action;
 
 /// The number of swaps that the rival wins at most. A loop that gives up usually does so after 100 attempts or fewer.
@@ -30,7 +31,7 @@ const SLOW_REQUESTS: usize = 4;
 /// The time that a slow answer takes. A client still waits by then.
 const SLOW_ANSWER: Duration = Duration::from_secs(4);
 
-type Schedule<'a> = &'a dyn Fn(&mut Nodes<'_>, &mut Cluster) -> Result<(), Halt>;
+pub(super) type Schedule<'a> = &'a dyn Fn(&mut Nodes<'_>, &mut Cluster) -> Result<(), Halt>;
 
 /// Lets a rival win up to 105 swaps in a row.
 pub(super) fn lose_swaps(
@@ -62,6 +63,42 @@ pub(super) fn add_at_once(
         }
         Ok(())
     })
+}
+
+/// Sends two messages to a log, polls and commits them, and lists the committed offset later, all at one node.
+pub(super) fn list_commit(
+    nodes: &mut Nodes<'_>,
+    spec: &Spec,
+    coverage: &mut Coverage,
+) -> Result<Option<Counterexample>, Halt> {
+    if !spec.is_log() {
+        return Ok(None);
+    }
+
+    let send = |message| Action::Send { key: 0, message };
+    let list = Action::Assign {
+        keys: vec![0],
+        crashed: false,
+    };
+    let poll = Action::PollAll([(0, 0)].into());
+    let actions = [send(1), send(2), poll, Action::CommitOffsets, list];
+
+    let found = confirm(nodes, &|nodes| {
+        let cluster = play(
+            nodes,
+            spec,
+            Some(Recording::default()),
+            &|nodes, cluster| {
+                actions.iter().try_for_each(|action| {
+                    cluster.call(nodes, 0, action)?;
+                    cluster.stay_quiet(nodes, 2 * REPLICATION_LAG)
+                })
+            },
+        )?;
+        Ok(Played::unsuspected(cluster))
+    })?;
+    coverage.schedules += usize::from(found.is_none());
+    Ok(found)
 }
 
 /// Holds the answer to each request of a first and a second add for seconds. Returns an execution with a wrong sum.
@@ -97,7 +134,7 @@ pub(super) fn slow_store(
 }
 
 /// Runs a schedule on fresh nodes, if they are counters on a store.
-fn run(
+pub(super) fn run(
     nodes: &mut Nodes<'_>,
     spec: &Spec,
     coverage: &mut Coverage,
@@ -114,7 +151,7 @@ fn run(
 }
 
 /// Runs a schedule on a new cluster, up to its ending.
-fn play(
+pub(super) fn play(
     nodes: &mut Nodes<'_>,
     spec: &Spec,
     recording: Option<Recording>,
@@ -173,14 +210,7 @@ fn rival_wins(nodes: &mut Nodes<'_>, cluster: &mut Cluster, rival: u16) -> Resul
         && let Some(swap) = await_request(nodes, cluster, victim, &is_swap)?
     {
         let held = cluster.in_flight.remove(swap);
-        let add = cluster.invoke(nodes, rival, &Action::Add(2))?;
-        for _ in 0..MAX_RIVAL_STEPS {
-            if cluster.calls[add].reply.is_none() && !cluster.in_flight.is_empty() {
-                let next = cluster.in_flight.iter().position(|it| !it.is_background);
-                cluster.deliver(nodes, next.unwrap_or(0), Answering::Promptly)?;
-            }
-        }
-
+        let add = add_beside(nodes, cluster, rival, 2)?;
         cluster.in_flight.insert(0, held);
         if cluster.calls[add].result().is_none() {
             break;
@@ -194,6 +224,24 @@ fn rival_wins(nodes: &mut Nodes<'_>, cluster: &mut Cluster, rival: u16) -> Resul
         recording.faults.push(clause);
     }
     Ok(wins)
+}
+
+/// Adds at a node while no time passes, so that a message that the caller holds is not late. Returns the index of the
+/// call, which stays open if it needs that message or a timer.
+pub(super) fn add_beside(
+    nodes: &mut Nodes<'_>,
+    cluster: &mut Cluster,
+    node: u16,
+    amount: i64,
+) -> Result<usize, Halt> {
+    let add = cluster.invoke(nodes, node, &Action::Add(amount))?;
+    for _ in 0..MAX_RIVAL_STEPS {
+        if cluster.calls[add].reply.is_none() && !cluster.in_flight.is_empty() {
+            let next = cluster.in_flight.iter().position(|it| !it.is_background);
+            cluster.deliver(nodes, next.unwrap_or(0), Answering::Promptly)?;
+        }
+    }
+    Ok(add)
 }
 
 /// Runs until n0 has a `wanted` request in flight for an open call, and returns its index.

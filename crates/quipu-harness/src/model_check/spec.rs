@@ -8,6 +8,9 @@ use super::property::Property;
 use crate::history::{Challenge, NemesisKind, Options, Workload};
 use crate::text::counted;
 
+/// The quiet time of the official tests.
+pub(super) const QUIET_TIME: Duration = Duration::from_secs(10);
+
 /// The demands on a node.
 #[derive(Clone, Debug)]
 pub struct Spec {
@@ -27,6 +30,8 @@ pub struct Spec {
     pub(super) untimed: Option<Property>,
     /// The longest time that nodes get to recover and converge.
     pub convergence_timeout: Duration,
+    /// The time that nodes get to catch up with an unlucky store, while nothing else fails.
+    pub quiet_time: Duration,
 }
 
 /// The kinds of faults in a search.
@@ -117,6 +122,7 @@ impl Spec {
             untimed: None,
             // This is enough for a long lease to expire.
             convergence_timeout: Duration::from_secs(30),
+            quiet_time: QUIET_TIME,
         }
     }
 
@@ -146,6 +152,11 @@ impl Spec {
 
     pub(super) fn has_stores(&self) -> bool {
         !self.options.nemesis.contains(&NemesisKind::NoStore)
+    }
+
+    /// True if nodes may get stale answers at the end. Where all reads must be current, the scenarios have their own.
+    pub(super) const fn may_lag(&self) -> bool {
+        self.stale_final_reads && self.is_counter() && !self.current_reads
     }
 
     pub(super) const fn is_log(&self) -> bool {

@@ -12,6 +12,9 @@ use quipu_sim::{Endpoint, Observation, StoreChange, evaluate, key_of};
 
 use super::fingerprint::Fingerprint;
 
+/// The number of states that Maelstrom's `seq-kv` keeps.
+const KEPT_STATES: usize = 32;
+
 /// One service.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Store {
@@ -88,6 +91,12 @@ impl Store {
 
     pub(super) fn position(&self, node: u16) -> usize {
         self.positions.get(&node).copied().unwrap_or(0)
+    }
+
+    /// The oldest state that can answer a node. Maelstrom's store keeps only the last [`KEPT_STATES`].
+    pub(super) fn oldest_state(&self, node: u16) -> usize {
+        let oldest_kept = (self.newest() + 1).saturating_sub(KEPT_STATES);
+        self.position(node).max(oldest_kept)
     }
 
     /// The older states that can answer a request of a node. Of those with the same answer, only the oldest is listed,

@@ -535,10 +535,8 @@ impl StepRules<'_> {
                 steps.push(Step::Kill(cluster.nodes().collect()));
             }
         }
-        // Where all reads must be current, the scenarios have stale reads of their own.
-        let may_lag =
-            self.spec.stale_final_reads && self.spec.is_counter() && !self.spec.current_reads;
-        if may_lag && ordinary.is_empty() && cluster.stores.contains_key(&Service::SeqKv) {
+        let has_asked = cluster.stores.contains_key(&Service::SeqKv);
+        if self.spec.may_lag() && ordinary.is_empty() && has_asked {
             steps.push(Step::EndLagging);
         }
         steps

@@ -16,6 +16,13 @@ use crate::history::Options;
 /// The name of the store's directory.
 pub const NAME: &str = "store";
 
+/// The subdirectories in which a challenge saves a failure that its official run may lack. The list shows that failure.
+pub const SEARCH: &str = "search";
+/// See [`SEARCH`].
+pub const PLACED_FAULT: &str = "placed-fault";
+/// See [`SEARCH`].
+pub const SEEDED_RUN: &str = "seeded-run";
+
 /// The page lists this many runs.
 const MAX_LISTED: usize = 1000;
 
@@ -41,6 +48,14 @@ struct Results {
     stats: Stats,
     #[serde(rename = "failure-kinds", default)]
     failure_kinds: Vec<String>,
+    #[serde(default)]
+    causes: Vec<ListedCause>,
+}
+
+#[derive(Deserialize)]
+struct ListedCause {
+    sentence: String,
+    sure: bool,
 }
 
 #[derive(Deserialize)]
@@ -70,7 +85,11 @@ impl Catalog {
         if let Some(workload) = run.parent().and_then(Path::file_name) {
             self.link(Path::new(workload).join("latest"), run);
         }
+        self.write_page()
+    }
 
+    /// Rewrites the page of the newest runs.
+    pub fn write_page(&self) -> Result<(), StoreError> {
         let page = self.path.join("index.html");
         let temporary = temporary_beside(&page);
         let written = fs::write(&temporary, render_list(&self.runs(), MAX_LISTED));
@@ -86,6 +105,9 @@ impl Catalog {
             .iter()
             .flat_map(|workload| subdirectories(workload))
         {
+            let failures = [SEARCH, PLACED_FAULT, SEEDED_RUN].map(|name| run.join(name));
+            let has_results = |dir: &PathBuf| dir.join("results.json").exists();
+            let run = failures.into_iter().find(has_results).unwrap_or(run);
             let modified = run
                 .join("results.json")
                 .metadata()
@@ -114,7 +136,10 @@ impl Catalog {
         let remark = match (results.crashed, results.interrupted) {
             (true, _) => "a node exited".into(),
             (_, true) => "interrupted".into(),
-            _ => results.failure_kinds.join("; "),
+            _ => match results.causes.into_iter().next().filter(|it| it.sure) {
+                Some(cause) => cause.sentence,
+                None => results.failure_kinds.join("; "),
+            },
         };
         let options = Options::deserialize(&results.options)
             .ok()

@@ -93,9 +93,9 @@ pub trait World {
         false
     }
 
-    /// The number of nodes whose process has ended by itself.
-    fn exited_count(&self) -> usize {
-        0
+    /// True if the process of a node has ended by itself.
+    fn has_exited_node(&self) -> bool {
+        false
     }
 
     /// True if definite errors can be trusted in every workload. Otherwise the workload decides: Maelstrom treats them

@@ -116,6 +116,14 @@ impl fmt::Display for Reason {
                     Missing(*seen_by)
                 )
             }
+            Self::Replaced {
+                seen_by: seen_by @ Action::Read(None),
+                newer,
+            } => write!(
+                f,
+                "a read found no key, although it began after {newer} had ended, and {} afterwards",
+                Missing(*seen_by)
+            ),
             Self::Replaced { seen_by, newer } => {
                 write!(
                     f,

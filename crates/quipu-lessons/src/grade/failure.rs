@@ -25,17 +25,40 @@ use super::trim::shorten;
 const MAX_VALUE_WIDTH: usize = 100;
 /// The maximum width of all nodes' values side by side.
 const MAX_VALUES_WIDTH: usize = 35;
-/// The maximum number of steps that are printed.
-const MAX_STEPS: usize = 40;
 /// The maximum number of states of the store that are printed.
 const MAX_STATES: usize = 8;
-/// The maximum number of lines of panics and exceptions that are printed.
-const MAX_ERROR_LINES: usize = 40;
-/// The maximum number of other lines of stderr that are printed. Many libraries log each message.
-const MAX_LOG_LINES: usize = 12;
+/// The number of lines of a brief story from which it leaves out the store's history.
+const MAX_BRIEF_LINES: usize = 20;
 
 /// The length from which a span without requests is a quiet time, even if no final read follows it.
 const MIN_QUIET_TIME: Duration = Duration::from_secs(10);
+
+/// The length of a story in a terminal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Length {
+    /// It leaves room for a verdict on the same screen.
+    Brief,
+    /// It fills a screen or two.
+    Full,
+}
+
+impl Length {
+    /// The maximum number of steps.
+    const fn steps(self) -> usize {
+        match self {
+            Self::Brief => 14,
+            Self::Full => 40,
+        }
+    }
+
+    /// The maximum number of lines of panics and exceptions, and of other lines of stderr.
+    const fn stderr_lines(self) -> (usize, usize) {
+        match self {
+            Self::Brief => (12, 4),
+            Self::Full => (40, 12),
+        }
+    }
+}
 
 /// A short failing run: a counterexample of the search, or a test run that was shrunk.
 #[derive(Clone, Debug, Serialize)]
@@ -54,6 +77,8 @@ pub struct Failure {
     pub inputs: Vec<Input>,
     /// Its page, a whole HTML document.
     pub page: String,
+    #[serde(skip)]
+    pub(super) page_data: Box<PageData>,
     /// The [`Replay`](super::Replay) of a shrunk run as JSON text, in which JavaScript cannot round the seeds.
     pub replay: String,
 }
@@ -146,12 +171,14 @@ impl Failure {
             is_virtual: true,
             files: &[],
         };
-        let data = PageData::from_run(options, labels, &run, checked, &sentences);
+        let mut data = PageData::from_run(options, labels, &run, checked, &sentences);
+        data.marked = marked.and_then(|mark| mark.position(&sentences, steps));
         Self {
             seed: None,
             late: None,
             summary,
             page: page::render(&data),
+            page_data: Box::new(data),
             story: lines(&run, checked, sentences, steps, marked),
             changes: Vec::new(),
             inputs,
@@ -162,6 +189,18 @@ impl Failure {
     /// The failure as text for a terminal: its story with `>` at the wrong step, and the nodes' mistakes and last log
     /// lines.
     pub fn lines(&self) -> Vec<String> {
+        self.lines_of(Length::Full)
+    }
+
+    /// The page, with the command that repeats the failure.
+    pub fn page_with_command(&self, command: &str) -> String {
+        let mut data = self.page_data.clone();
+        command.clone_into(&mut data.command);
+        page::render(&data)
+    }
+
+    /// Like [`Self::lines`], with a length of the caller's choice.
+    pub fn lines_of(&self, length: Length) -> Vec<String> {
         let heading = match self.seed {
             Some(_) => "The shortest failing run that was found:",
             None => "The shortest wrong execution:",
@@ -171,10 +210,13 @@ impl Failure {
         let mut lines = Vec::new();
         if !steps.is_empty() {
             lines.push(heading.to_owned());
-            lines.extend(step_lines(&steps));
+            lines.extend(step_lines(&steps, length));
             lines.push(String::new());
         }
-        lines.extend(self.history_lines(&steps));
+        let history = self.history_lines(&steps);
+        if length == Length::Full || lines.len() + history.len() <= MAX_BRIEF_LINES {
+            lines.extend(history);
+        }
         lines.extend(outcomes.into_iter().map(|line| line.text.clone()));
 
         let summary = || self.summary.iter().cloned();
@@ -287,7 +329,7 @@ fn mark(counterexample: &Counterexample, steps: &Steps) -> (Checked, Option<Mark
         at,
         message: counterexample.marked_message,
     });
-    if counterexample.is_crash || !checked.causes.is_empty() {
+    if counterexample.is_crash() || !checked.causes.is_empty() {
         return (checked, of_reruns);
     }
 
@@ -309,13 +351,57 @@ fn mark(counterexample: &Counterexample, steps: &Steps) -> (Checked, Option<Mark
 
 /// The steps of a story, with a column for the value of each node. Wider values are printed below the step that leads to
 /// them. A long story is cut to the steps around the marked one.
-fn step_lines(steps: &[&Line]) -> Vec<String> {
+fn step_lines(steps: &[&Line], length: Length) -> Vec<String> {
+    let telling = most_telling(steps, length);
+    let mut lines = window_lines(&telling, length);
+    if telling.len() < steps.len() {
+        let count = counted(steps.len() - telling.len(), "more step");
+        lines.push(format!("  ({count} on the page)"));
+    }
+    lines
+}
+
+/// The steps of a brief story: those next to the marked one, then those of clients, faults and stale answers, and then
+/// the nearest others. A full story has all.
+fn most_telling<'a>(steps: &[&'a Line], length: Length) -> Vec<&'a Line> {
+    if length == Length::Full {
+        return steps.to_vec();
+    }
+
     let marked = steps
         .iter()
         .position(|step| step.guilty)
         .unwrap_or(steps.len());
-    let end = (marked + MAX_STEPS / 4).max(MAX_STEPS).min(steps.len());
-    let start = end.saturating_sub(MAX_STEPS);
+    let rank = |index: &usize| {
+        let step = steps[*index];
+        let distance = index.abs_diff(marked);
+        let is_frame = distance <= 1 || *index == 0 || index + 1 == steps.len();
+        let mut ends = step.messages.iter().flat_map(|it| [&it.from, &it.to]);
+        let is_plot = step.messages.iter().all(|it| it.from == it.to)
+            || ends.any(|end| end.starts_with('c'))
+            || step
+                .store
+                .as_ref()
+                .is_some_and(|it| it.state < it.newest && distance < length.steps());
+        (!is_frame, !is_plot, distance)
+    };
+
+    let mut indices: Vec<_> = (0..steps.len()).collect();
+    indices.sort_by_key(rank);
+    indices.truncate(length.steps());
+    indices.sort_unstable();
+    indices.into_iter().map(|index| steps[index]).collect()
+}
+
+/// The steps around the marked one.
+fn window_lines(steps: &[&Line], length: Length) -> Vec<String> {
+    let marked = steps
+        .iter()
+        .position(|step| step.guilty)
+        .unwrap_or(steps.len());
+    let most = length.steps();
+    let end = (marked + most / 4).max(most).min(steps.len());
+    let start = end.saturating_sub(most);
     let shown = &steps[start..end];
     let omitted = |count, noun| (count > 0).then(|| format!("  ({})", counted(count, noun)));
 
@@ -335,7 +421,7 @@ fn step_lines(steps: &[&Line]) -> Vec<String> {
             row(&str::to_owned)
         ));
     }
-    let with_stderr = steps_with_stderr(shown, marked - start);
+    let with_stderr = steps_with_stderr(shown, marked - start, length);
     let mut printed = BTreeMap::new();
     for (index, step) in shown.iter().enumerate() {
         let mark = if step.guilty { '>' } else { ' ' };
@@ -372,11 +458,11 @@ fn step_lines(steps: &[&Line]) -> Vec<String> {
 }
 
 /// The indices of the steps whose stderr is printed: those nearest to the step `marked`, up to a number of lines.
-fn steps_with_stderr(steps: &[&Line], marked: usize) -> BTreeSet<usize> {
+fn steps_with_stderr(steps: &[&Line], marked: usize, length: Length) -> BTreeSet<usize> {
     let mut nearest: Vec<_> = (0..steps.len()).collect();
     nearest.sort_by_key(|index| index.abs_diff(marked));
 
-    let (mut error_lines, mut log_lines) = (MAX_ERROR_LINES, MAX_LOG_LINES);
+    let (mut error_lines, mut log_lines) = length.stderr_lines();
     let fits = |index: &usize| {
         let Some(stderr) = &steps[*index].stderr else {
             return false;

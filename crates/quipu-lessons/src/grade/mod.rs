@@ -69,7 +69,7 @@ use serde::Serialize;
 use crate::stats::Table;
 pub use deadline::Lateness;
 pub use error::SubjectError;
-pub use failure::{Failure, StoreChange};
+pub use failure::{Failure, Length, StoreChange};
 pub use inputs::{Input, InputKind};
 pub use replay::Replay;
 pub use rules::{Rules, RulesError, conditions, parse_options};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quipu_harness::history::{LatencyDistribution, NemesisKind};
 use quipu_harness::model_check::{
-    self, Counterexample, Coverage, Faults, Limits, SearchError, Spec, Watch,
+    self, Breakdown, Counterexample, Coverage, Faults, Limits, SearchError, Spec, Watch,
 };
 use quipu_harness::world::stepped::Launcher;
 
@@ -31,8 +31,9 @@ pub struct Found {
     pub counterexample: Counterexample,
     /// Its story.
     pub failure: Failure,
-    /// True if a grader reports it only once the test runs have passed. That holds for a crash, which a test run
-    /// describes with advice on the node's output, and for a fault that comes later in the task than its test runs.
+    /// True if a grader reports it only once the test runs have passed. That holds for a breach of the protocol, which
+    /// a test run describes with advice on the node's output. In a task it also holds for an exit, and for a fault that
+    /// comes later in the task than its test runs.
     pub is_deferred: bool,
 }
 
@@ -65,7 +66,7 @@ pub fn search(
     let searched = model_check::search(launcher, spec, limits, watch)?;
     let tell = |counterexample: Counterexample| Found {
         failure: Failure::of_counterexample(label, &counterexample),
-        is_deferred: counterexample.is_crash,
+        is_deferred: counterexample.breakdown == Breakdown::Protocol,
         counterexample,
     };
     Ok(Searched {
@@ -96,7 +97,8 @@ pub fn search_task(
     let tests_lose_messages =
         options.loss > 0.0 || options.nemesis.contains(&NemesisKind::Partition);
     if let Some(found) = &mut searched.found {
-        found.is_deferred |= found.counterexample.loses_message() && !tests_lose_messages;
+        let has_later_fault = found.counterexample.loses_message() && !tests_lose_messages;
+        found.is_deferred = found.counterexample.is_crash() || has_later_fault;
     }
     Ok(Some(searched))
 }
@@ -119,6 +121,7 @@ impl Rules {
         spec.current_reads = requires(Requirement::CurrentReads);
         // The test runs judge the speed. A slow node must not look wrong here.
         spec.convergence_timeout = Duration::from_secs_f64(SLOW_RECOVERY);
+        spec.quiet_time = spec.convergence_timeout;
         Some(spec)
     }
 }

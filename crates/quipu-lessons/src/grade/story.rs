@@ -133,6 +133,13 @@ impl Mark {
         }
     }
 
+    /// The index of the sentence that describes the marked step.
+    pub(super) fn position(self, sentences: &[Sentence], steps: &Steps) -> Option<usize> {
+        let is_marked =
+            |it: &Sentence| time_of_effect(it, steps).is_some_and(|at| self.is_on(it, at));
+        sentences.iter().position(is_marked)
+    }
+
     /// True if a sentence that takes effect at `time` describes the marked step.
     fn is_on(self, sentence: &Sentence, time: Time) -> bool {
         match self {
@@ -195,14 +202,7 @@ pub(super) fn lines(
     }
     lines.sort_by(|one, other| one.at.total_cmp(&other.at));
 
-    if let Some(cause) = cause {
-        let label = if cause.is_sure() {
-            "Cause"
-        } else {
-            "Possible cause"
-        };
-        outcomes.push(format!("{label}: {}.", escaped(&cause.sentence)));
-    }
+    outcomes.extend(cause.map(|cause| escaped(&cause.statement())));
     let at = lines.last().map_or(0.0, |line| line.at);
     lines.extend(outcomes.into_iter().map(|text| Line::outcome(at, text)));
     lines

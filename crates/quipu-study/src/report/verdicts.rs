@@ -152,6 +152,17 @@ impl Evidence<'_> {
         )
     }
 
+    fn for_optimistic_concurrency(&self) -> String {
+        format!(
+            "An add takes {}, and {} with a lock, which also needs a lease. On a hot key, they reach {} and {} adds a \
+             second.",
+            self.p50("optimistic"),
+            self.p50("lock-fenced"),
+            self.hot_key("optimistic"),
+            self.hot_key("lock-fenced")
+        )
+    }
+
     fn for_fresh_reads(&self) -> String {
         format!(
             "If users switch nodes, stale reads are {} of all operations with a leader, {} with a quorum, and {} \
@@ -215,10 +226,8 @@ pub(super) fn decisions(study: &Study) -> Section {
     )
     .with_excerpt(&["invariant", "mechanism"], &[]);
     let evidence = Evidence(study);
-    let locking =
-        "Without contention, compare-and-swap costs the same and needs no lease. A lock without a fencing \
-                   token loses acknowledged adds if its holder is paused."
-            .to_owned();
+    let locking = "A lock without a fencing token loses acknowledged adds if its holder is paused."
+        .to_owned();
 
     let rows = [
         (
@@ -247,7 +256,12 @@ pub(super) fn decisions(study: &Study) -> Section {
             evidence.for_fresh_reads(),
         ),
         (
-            "The client computes the new value",
+            "The client computes the new value, and conflicts are rare",
+            "Compare-and-swap (optimistic concurrency)",
+            evidence.for_optimistic_concurrency(),
+        ),
+        (
+            "The client computes the new value, and conflicts are common",
             "Lock with a fencing token",
             locking,
         ),

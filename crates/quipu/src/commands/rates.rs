@@ -124,6 +124,13 @@ const ROWS: &[Row] = &[
         0.0,
         (0, 2000),
     ),
+    // The independent model lacks this counter. Its reference is the argument in its source: it never fails.
+    row(
+        "a version beside the sum (versioned)",
+        &["--node", "versioned"],
+        0.0,
+        (0, 2000),
+    ),
     row(
         "one CAS chain, reads by CAS (chain)",
         &["--node", "chain"],

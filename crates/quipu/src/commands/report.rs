@@ -130,11 +130,11 @@ impl RunReport<'_> {
             Style::Story => {
                 story::lines(&sentences).iter().for_each(print_text);
                 print_line("");
-                self.print_summary(summary::lines);
+                self.print_summary();
                 self.print_verdict();
             }
             Style::Summary => {
-                self.print_summary(summary::lines);
+                self.print_summary();
                 self.print_verdict();
             }
         }
@@ -142,8 +142,8 @@ impl RunReport<'_> {
     }
 
     /// Prints the summary of a run of a challenge. It ends with the goals, because the verdict follows after all runs.
-    pub(crate) fn print_with_goals(&self, summarize: Summarize) {
-        self.print_summary(summarize);
+    pub(crate) fn print_with_goals(&self) {
+        self.print_summary();
         // The conclusion of a challenge lists only unmet goals, so any other failure needs the verdict here.
         let has_unmet_goal = self
             .checked
@@ -239,7 +239,7 @@ impl RunReport<'_> {
         Ok(WrittenReport { results, sentences })
     }
 
-    fn print_summary(&self, summarize: Summarize) {
+    fn print_summary(&self) {
         let Self {
             options,
             labels,
@@ -258,7 +258,7 @@ impl RunReport<'_> {
             "Test of `{}` with the {} workload{seed}",
             labels.node, options.workload
         )));
-        print_summary_lines(&summarize(options, run, checked));
+        print_summary_lines(&summary::lines(options, run, checked));
         if let Some(legend) = labels.legend() {
             print_text(format!("nodes        {legend}"));
         }
@@ -323,9 +323,11 @@ impl RunReport<'_> {
         } else {
             &["messages.jsonl", "node-logs/"]
         };
+        let has_node_files = self.dir.node_files().exists();
         ["results.json", "results.edn", "history.jsonl"]
             .iter()
             .chain(traced)
+            .chain(has_node_files.then_some(&"node-files/"))
             .map(|name| (*name).to_owned())
             .collect()
     }
@@ -340,9 +342,6 @@ impl RunReport<'_> {
         exits.map(|mistake| &*mistake.node).collect()
     }
 }
-
-/// [`summary::lines`], or a function that returns a part of them.
-pub(crate) type Summarize = fn(&Options, &Run, &Checked) -> Vec<String>;
 
 /// Prints lines of a summary. The command of a lesson then begins with [`program_name`].
 pub(crate) fn print_summary_lines(lines: &[String]) {

@@ -18,11 +18,11 @@ fn a_counter_of_real_processes_passes_challenge_4() {
         "{outcome:?}"
     );
     assert!(
-        outcome.line("searched").starts_with("no failure"),
+        outcome.line("covered").contains("a search of"),
         "{outcome:?}"
     );
     assert!(
-        outcome.stdout.ends_with("Challenge 4 passed.\n"),
+        outcome.stdout.contains("\nChallenge 4 passed.\n"),
         "{outcome:?}"
     );
 }
@@ -59,8 +59,9 @@ fn a_missed_goal_fails_the_challenge_and_stays_in_the_list() {
         "Multi-node broadcast           not run"
     );
 
-    let outcome =
-        dir.quipu("challenge 3b --node broadcast --flush 6000 --gossip-interval 7000 --seed 1");
+    let outcome = dir.quipu(
+        "challenge 3b --node broadcast --flush 6000 --gossip-interval 7000 --seed 1 --verbose",
+    );
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
     let missed = outcome.line("missed");
     assert!(
@@ -100,7 +101,10 @@ fn a_missed_goal_fails_the_challenge_and_stays_in_the_list() {
     );
 
     let again = outcome.line("again").strip_prefix("quipu").unwrap();
-    assert_eq!(dir.quipu(again).stdout, outcome.stdout);
+    assert_eq!(
+        dir.quipu(&format!("{again} --verbose")).stdout,
+        outcome.stdout
+    );
     for command in ["analyze store/latest", "replay store/latest"] {
         assert_eq!(
             dir.quipu(command).line("missed").split("  ").next(),
@@ -140,15 +144,17 @@ fn a_program_that_does_not_start_replaces_an_earlier_success() {
 #[ignore = "slow: many seeds"]
 fn many_seeds_keep_the_goals_and_name_a_command_that_repeats_the_failure() {
     let dir = TempDir::new();
-    let outcome =
-        dir.quipu("challenge 3b --flush 6000 --gossip-interval 7000 --seed 1 --seeds 3 --strict");
+    let outcome = dir.quipu(
+        "challenge 3b --flush 6000 --gossip-interval 7000 --seed 1 --seeds 3 --strict --verbose",
+    );
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
     assert_eq!(
         outcome.line("seeds"),
         "0 of 3 seeds passed; Maelstrom's own checks pass 1"
     );
 
-    let again = dir.quipu(outcome.line("again").strip_prefix("quipu").unwrap());
+    let again = outcome.line("again").strip_prefix("quipu").unwrap();
+    let again = dir.quipu(&format!("{again} --verbose"));
     for label in ["operations", "missed", "again"] {
         assert_eq!(again.line(label), outcome.line(label));
     }
@@ -165,7 +171,7 @@ fn many_seeds_keep_the_goals_and_name_a_command_that_repeats_the_failure() {
 #[ignore = "slow: long simulation"]
 fn the_rounds_of_challenge_4_replay() {
     let dir = TempDir::new();
-    let outcome = dir.quipu("challenge 4 --node gossip --seed 1 --out run");
+    let outcome = dir.quipu("challenge 4 --node gossip --seed 1 --out run --verbose");
     assert_eq!(
         (outcome.code, outcome.line("Maelstrom").split(',').next()),
         (Some(1), Some("valid"))
@@ -215,7 +221,7 @@ fn a_counter_that_retries_after_a_timeout_passes_but_relies_on_timely_answers() 
 #[ignore = "slow: long simulation"]
 fn a_failure_is_followed_by_a_short_one_that_replays() {
     let dir = TempDir::new();
-    let outcome = dir.quipu("challenge 3b --flush 60000 --gossip-interval 3600000");
+    let outcome = dir.quipu("challenge 3b --flush 60000 --gossip-interval 3600000 --verbose");
     assert!(
         outcome.stdout.contains("The same kind of failure in"),
         "{outcome:?}"
@@ -237,13 +243,18 @@ fn a_program_that_acknowledges_before_it_stores_is_killed_in_between() {
     let command = "challenge 4 --virtual --bin counter/runtime/main.js";
     let outcome = dir.quipu(command);
     assert_eq!(outcome.code, Some(1), "{outcome:?}");
-    assert!(outcome.line(">").ends_with("n0 crashes"), "{outcome:?}");
+    assert!(
+        outcome.line(">").ends_with("the add is done"),
+        "{outcome:?}"
+    );
     assert!(
         outcome.line("not met").contains("nodes are stateless"),
         "{outcome:?}"
     );
     assert!(
-        outcome.line("Maelstrom").starts_with("not run"),
+        outcome
+            .line("Maelstrom")
+            .contains("would pass, because it kills no node"),
         "{outcome:?}"
     );
     assert!(dir.read(outcome.line("page")).contains("n0 crashes"));
@@ -272,7 +283,7 @@ fn a_lost_update_is_found_by_the_search_before_the_official_run() {
         "{outcome:?}"
     );
     assert!(
-        outcome.line("Maelstrom").starts_with("not run"),
+        outcome.line("Maelstrom").contains("only by luck"),
         "{outcome:?}"
     );
 }
@@ -328,7 +339,7 @@ fn on_a_terminal_a_passing_challenge_fits_one_screen() {
     for part in [
         "1 partition",
         "met          final reads",
-        "searched",
+        "covered",
         "relies on",
         "index.html",
         "Challenge 4 passed.",
@@ -350,7 +361,7 @@ fn the_run_that_failed_last_time_comes_first() {
     assert_eq!(dir.quipu(&format!("{command} --seed 9")).code, Some(1));
     let again = dir.quipu(command);
     assert_eq!(again.code, Some(1), "{again:?}");
-    assert!(again.line("again").contains("--seed 9 "), "{again:?}");
+    assert!(again.line("Next,").contains("--seed 9 "), "{again:?}");
 }
 
 #[test]

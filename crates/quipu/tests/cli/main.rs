@@ -17,6 +17,7 @@ mod learning;
 mod maelstrom_options;
 #[cfg(feature = "server")]
 mod manual;
+mod one_screen;
 mod programs;
 mod projects;
 mod refusals;

@@ -241,7 +241,7 @@ fn the_summary_of_a_failed_run_shows_the_end_of_a_nodes_stderr() {
         "{outcome:?}"
     );
     assert!(
-        outcome.stdout.contains("\n    \\u{1b}[2JKeyError: 'sum'\n"),
+        outcome.stdout.contains("\n    KeyError: 'sum'\n"),
         "no control characters: {outcome:?}"
     );
 }

@@ -79,7 +79,9 @@ fn on_terminal(dir: &TempDir, args: &str) -> Vec<String> {
         .chain(args.split(' '))
         .collect();
     let output = run("python3", &command, &dir.0).stdout;
-    output.lines().map(str::to_owned).collect()
+    // What precedes the erasure of a line is progress, which nobody sees afterwards.
+    let visible = |line: &str| line.rsplit("\x1b[2K").next().unwrap_or(line).to_owned();
+    output.lines().map(visible).collect()
 }
 
 #[test]
@@ -87,7 +89,7 @@ fn on_terminal(dir: &TempDir, args: &str) -> Vec<String> {
 fn on_a_terminal_a_refusal_ends_with_its_story_its_lesson_and_the_next_step() {
     let dir = write_counter("\"no mistake\"", "\"resets\"");
     for (args, next) in [
-        ("challenge 4 --node cas", "--node chain"),
+        ("challenge 4 --node cas", "--node versioned"),
         (CHALLENGE, "--bin counter.py"),
     ] {
         let lines = on_terminal(&dir, args);
@@ -97,10 +99,11 @@ fn on_a_terminal_a_refusal_ends_with_its_story_its_lesson_and_the_next_step() {
         };
 
         let order = [
-            "not met",
-            "page",
             "The shortest wrong",
+            "not met",
+            "Maelstrom",
             "lesson",
+            "page",
             "Challenge 4 failed",
             "Next, ",
         ];

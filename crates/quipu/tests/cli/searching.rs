@@ -212,9 +212,12 @@ async def node(event, cx):
             logs[key] = [entry async for entry in messages(kv, key, first)]
         cx.reply(event, {"type": "poll_ok", "msgs": logs})
     elif event["type"] == "commit_offsets":
+        cx.state.setdefault("commits", {}).update(event["offsets"])
         cx.reply(event, {"type": "commit_offsets_ok"})
     elif event["type"] == "list_committed_offsets":
-        cx.reply(event, {"type": "list_committed_offsets_ok", "offsets": {}})
+        commits = cx.state.get("commits", {})
+        offsets = {key: commits[key] for key in event["keys"] if key in commits}
+        cx.reply(event, {"type": "list_committed_offsets_ok", "offsets": offsets})
 "#;
 
 #[test]
@@ -232,11 +235,16 @@ fn a_poll_must_stop_at_a_gap_and_may_take_many_hops() {
         "{wrong:?}"
     );
 
-    std::fs::write(
-        dir.path("log/node.py"),
-        SKIPPING_LOG.replace("continue", "break"),
-    )
-    .unwrap();
+    let stopping = SKIPPING_LOG.replace("continue", "break");
+    let inverted = stopping.replace("if key in commits", "if key not in commits");
+    std::fs::write(dir.path("log/node.py"), inverted).unwrap();
+    let wrong = dir.quipu(&search);
+    assert!(
+        wrong.line("Wrong:").contains("lists no offset"),
+        "{wrong:?}"
+    );
+
+    std::fs::write(dir.path("log/node.py"), stopping).unwrap();
     let right = dir.quipu(&search);
     assert_eq!(right.code, Some(0), "{right:?}");
 

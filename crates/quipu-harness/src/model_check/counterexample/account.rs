@@ -76,10 +76,8 @@ impl SumLayout<'_> {
 impl Failure {
     /// The account up to a time whose total passes `is_total`. Of several, the one that explains the most is returned.
     pub(super) fn account(&self, until: Time, is_total: impl Fn(i128) -> bool) -> Option<Account> {
-        // Nobody reads the key of a fence.
         let requests = || self.observations().map(|(_, seen)| seen);
-        let reading = requests().filter(|seen| !matches!(seen.request, KvRequest::Write { .. }));
-        let read_keys: BTreeSet<_> = reading.filter_map(|seen| key_of(&seen.request)).collect();
+        let read_keys = self.keys_of_sum();
 
         let fields = requests().filter_map(|seen| match written(seen)? {
             Value::Map(fields) => Some(fields.keys().map(|name| &**name)),
@@ -97,6 +95,23 @@ impl Failure {
         accounts
             .into_iter()
             .min_by_key(|it| (it.stored.is_empty(), it.unexplained.len()))
+    }
+
+    /// The keys that may hold the sum: those that the last read has asked for, or else all that some node reads. Nobody
+    /// reads the key of a fence.
+    fn keys_of_sum(&self) -> BTreeSet<&Value> {
+        fn read_by<'a>(requests: impl Iterator<Item = &'a Observation>) -> BTreeSet<&'a Value> {
+            let reading = requests.filter(|seen| !matches!(seen.request, KvRequest::Write { .. }));
+            reading.filter_map(|seen| key_of(&seen.request)).collect()
+        }
+
+        let calls = &self.cluster.calls;
+        let last_read = calls.iter().rposition(|call| call.is_final);
+        let of_read =
+            last_read.map(|it| read_by(self.observations_during(it).map(|(_, seen)| seen)));
+        of_read
+            .filter(|keys| !keys.is_empty())
+            .unwrap_or_else(|| read_by(self.observations().map(|(_, seen)| seen)))
     }
 
     /// The account in one layout. `None` if some value does not fit it.
@@ -166,7 +181,7 @@ impl Failure {
         adds.collect()
     }
 
-    fn has_messages_between_nodes(&self) -> bool {
+    pub(super) fn has_messages_between_nodes(&self) -> bool {
         self.recording.trace.iter().any(|event| {
             event.kind == TraceKind::Received
                 && matches!(

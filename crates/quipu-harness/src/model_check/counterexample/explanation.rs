@@ -1,14 +1,25 @@
 //! Puts the mistake in a marked step into words. A step that proves no known mistake gets no cause.
 
+use std::time::Duration;
+
 use quipu_node::{KvRequest, Time};
-use quipu_sim::{Endpoint, Observation, key_of};
+use quipu_sim::{Endpoint, Observation, TraceKind, key_of};
 
 use super::mark::{Mark, Mistake};
 use super::{Failure, is_stale};
 use crate::check::{Cause, CauseKind, Support};
+use crate::model_check::cluster::Call;
+use crate::model_check::ending::Violation;
 use crate::text::escaped;
+use crate::workload::value_text;
 
 const SWAP_DOES_NOT_CREATE: &str = "The key is missing, and the swap does not ask to create it";
+
+const STALE_READ_CURE: &str = "Reading again helps only with luck. A node is up to date only after it has changed the store, \
+                               and has waited for the answer";
+
+/// The time without a message from which a node counts as silent.
+const MIN_SILENCE: Duration = Duration::from_secs(4);
 
 impl Failure {
     /// The cause that the marked step proves.
@@ -16,6 +27,17 @@ impl Failure {
         let (kind, lesson, sentence) = match mark.mistake? {
             Mistake::Overwrite => self.overwrite_cause(mark.at)?,
             Mistake::StaleRead(read) => self.stale_read_cause(read)?,
+            Mistake::StalePoll => self.stale_poll_cause(mark.at)?,
+            Mistake::Misread(read) => self.misread_cause(read)?,
+            Mistake::EarlyReply(add) => self.early_reply_cause(add),
+            Mistake::WrongAmount => self.wrong_amount_cause(mark.at)?,
+            Mistake::Decisive => decisive_cause(),
+            Mistake::Forgotten => forgotten_cause(),
+            Mistake::AbandonedLock(call) => self.abandoned_lock_cause(call, mark.at)?,
+            Mistake::UnhandledError => self.unhandled_error_cause(mark.at)?,
+            Mistake::Panic(node) => panic_cause(node),
+            Mistake::Exit(node) => self.exit_cause(node, mark.at),
+            Mistake::MalformedReply => malformed_reply_cause(),
             Mistake::UnawaitedFence(node) => overtaken_fence_cause(node),
             Mistake::MissingKey(call) => self.missing_key_cause(call, mark.at)?,
             Mistake::DoubledAdd(amount) => self.doubled_add_cause(mark.at, amount)?,
@@ -32,7 +54,30 @@ impl Failure {
         })
     }
 
-    /// Explains an overwrite, if the final sum lacks exactly one of the adds.
+    /// The cause of a request without an answer, if its node has fallen silent. No step of it is wrong.
+    pub(super) fn missing_reply_cause(&self) -> Option<Cause> {
+        let Violation::Unanswered(call) = self.violation else {
+            return None;
+        };
+        let Call { node, action, .. } = &self.cluster.calls[call];
+        let mut sent = self
+            .recording
+            .trace
+            .iter()
+            .filter(|it| it.kind == TraceKind::Sent);
+        let last = sent.rfind(|it| it.from == Endpoint::Node(*node))?;
+
+        let sentence = format!(
+            "Missing reply: n{node} falls silent before it has answered `{action}`. Each path through a handler must end \
+             with a reply"
+        );
+        (self.cluster.now.since(last.at) >= MIN_SILENCE).then(|| Cause {
+            support: Support::Trace,
+            ..Cause::possible(CauseKind::Blocked, "", escaped(&sentence))
+        })
+    }
+
+    /// Explains an overwrite. It names the lost add if the final sum lacks exactly one.
     fn overwrite_cause(&self, at: Time) -> Option<Explanation> {
         let (event, seen) = self.observation_at(at)?;
         let KvRequest::Write { key, value } = &seen.request else {
@@ -41,10 +86,12 @@ impl Failure {
         let (node, old) = (event.to, seen.held.as_ref()?);
 
         let mut amounts = self.cluster.acknowledged(self.cluster.stamp());
-        let lost = amounts.find(|amount| self.lacks(*amount))?;
-        let sentence = format!(
-            "Lost update: {node} overwrote {old} with {value} in key {key}, so `add {lost}` is lost"
-        );
+        let effect = match amounts.find(|amount| self.lacks(*amount)) {
+            Some(lost) => format!("so `add {lost}` is lost"),
+            None => "and the result cannot be right afterwards".to_owned(),
+        };
+        let sentence =
+            format!("Lost update: {node} overwrote {old} with {value} in key {key}, {effect}");
         Some((CauseKind::LostUpdate, "lost-update", sentence))
     }
 
@@ -87,6 +134,79 @@ impl Failure {
         Some((CauseKind::RefusalIgnored, "compare-and-swap", sentence))
     }
 
+    fn early_reply_cause(&self, add: usize) -> Explanation {
+        let Call { node, action, .. } = &self.cluster.calls[add];
+        let sentence = format!(
+            "Early reply: n{node} acknowledges `{action}`, although the store does not have it. The reply must come last, \
+             after the store has confirmed the add"
+        );
+        (CauseKind::Forgotten, "compare-and-swap", sentence)
+    }
+
+    fn wrong_amount_cause(&self, at: Time) -> Option<Explanation> {
+        let (event, seen) = self.observation_at(at)?;
+        let (node, key) = (event.to, key_of(&seen.request)?);
+        let sentence = format!(
+            "Wrong amount: {node} changes key {key} by an amount that is not that of any open adds"
+        );
+        Some((CauseKind::WrongAmount, "compare-and-swap", sentence))
+    }
+
+    fn abandoned_lock_cause(&self, call: usize, taken: Time) -> Option<Explanation> {
+        let (event, seen) = self.observation_at(taken)?;
+        let (holder, key) = (event.to, key_of(&seen.request)?);
+        let waiter = self.cluster.calls[call].node;
+        let sentence = format!(
+            "Abandoned lock: {holder} sets key {key}, and is killed before it releases it. n{waiter} then waits for that key \
+             in vain. A lock must expire, or the counter must do without one"
+        );
+        Some((CauseKind::LockHeld, "locks", sentence))
+    }
+
+    fn unhandled_error_cause(&self, at: Time) -> Option<Explanation> {
+        let (event, seen) = self.observation_at(at)?;
+        let (store, node) = (event.from, event.to);
+        let (lesson, cure) = match seen.request {
+            KvRequest::CompareAndSwap { .. } => ("compare-and-swap", "read again and retry"),
+            _ => ("", "treat a missing key as empty"),
+        };
+        let sentence = format!(
+            "Unhandled error: {store} answers with an error, and {node} sends nothing afterwards. It must {cure}"
+        );
+        Some((CauseKind::RefusalIgnored, lesson, sentence))
+    }
+
+    fn exit_cause(&self, node: u16, at: Time) -> Explanation {
+        let mut step = self.recording.trace.iter().filter(|event| event.at == at);
+        let input = step.find(|it| it.kind == TraceKind::Received && it.to == Endpoint::Node(node));
+        let sentence = match input {
+            Some(it) => format!("Exit: n{node} exits on `{}` from {}", it.label, it.from),
+            None => format!("Exit: n{node} exits when a timer fires"),
+        };
+        (CauseKind::Unserved, "", sentence)
+    }
+
+    fn misread_cause(&self, read: usize) -> Option<Explanation> {
+        let call = &self.cluster.calls[read];
+        let (node, value) = (call.node, value_text(call.result()?));
+        let source = match self.observations_during(read).next() {
+            Some(_) => "",
+            None => " from its own memory",
+        };
+        let sentence =
+            format!("Wrong read: the store has the right sum, but n{node} answers {value}{source}");
+        Some((CauseKind::Unexplained, "stale-reads", sentence))
+    }
+
+    fn stale_poll_cause(&self, at: Time) -> Option<Explanation> {
+        let (event, _) = self.observation_at(at)?;
+        let sentence = format!(
+            "Stale read: seq-kv answered {}'s last poll from an old state. {STALE_READ_CURE}",
+            event.to
+        );
+        Some((CauseKind::StaleAnswer, "stale-reads", sentence))
+    }
+
     fn missing_key_cause(&self, call: usize, at: Time) -> Option<Explanation> {
         let (event, seen) = self.observation_at(at)?;
         let (store, node, key) = (event.from, event.to, key_of(&seen.request)?);
@@ -119,11 +239,7 @@ impl Failure {
                 "Its write changed nothing in that state, so it did not bring the node up to date",
             )
         } else {
-            (
-                "stale-reads",
-                "Reading again does not help. A node is up to date only if it changes the store after the client has \
-                 asked, and waits for the answer",
-            )
+            ("stale-reads", STALE_READ_CURE)
         };
         let sentence = format!("Stale read: seq-kv answered {node} from an old state. {reason}");
         Some((CauseKind::StaleAnswer, lesson, sentence))
@@ -139,6 +255,30 @@ fn overtaken_fence_cause(node: u16) -> Explanation {
          the node waits for the write's answer before it reads"
     );
     (CauseKind::StaleAnswer, "stale-reads", sentence)
+}
+
+fn decisive_cause() -> Explanation {
+    let sentence = "Decisive step: the execution can still end well before the marked step, and cannot after it. Look at what \
+                    its node overwrites or forgets there";
+    (CauseKind::Unexplained, "", sentence.into())
+}
+
+fn forgotten_cause() -> Explanation {
+    let sentence = "Lost state: the result is right unless this node restarts, so it depends on the node's memory. A node must \
+                    get all that it needs from the store";
+    (CauseKind::Forgotten, "amnesia", sentence.into())
+}
+
+fn panic_cause(node: u16) -> Explanation {
+    let sentence =
+        format!("Panic or exception: n{node}'s handler ends with this error, and sends no reply");
+    (CauseKind::Blocked, "", sentence)
+}
+
+fn malformed_reply_cause() -> Explanation {
+    let sentence =
+        "Malformed reply: a client accepts only the type and the fields that its workload names";
+    (CauseKind::Unserved, "", sentence.into())
 }
 
 fn old_message_cause(is_duplicate: bool) -> Explanation {

@@ -10,6 +10,7 @@
 //! A mark is a claim. A decisive step may be correct, as the swap of a rival is. It then gets no mark, and the execution
 //! has none unless another step is shown to be wrong.
 
+use std::collections::BTreeMap;
 use std::mem::discriminant;
 
 use quipu_node::{KvRequest, Reply, Time, Value};
@@ -20,8 +21,8 @@ use super::stall::is_refused;
 use super::{Failure, final_sum, is_stale};
 use crate::check::AcceptableSums;
 use crate::history::Action;
-use crate::model_check::cluster::{Call, Cluster};
-use crate::model_check::ending::{Violation, Waits};
+use crate::model_check::cluster::{Call, Cluster, CrashKind};
+use crate::model_check::ending::{Violation, Waits, has_wrong_commit};
 use crate::model_check::nodes::{Halt, Nodes};
 
 /// The step that goes wrong.
@@ -40,6 +41,10 @@ pub(super) enum Mistake {
     Overwrite,
     /// The call with this index relies on an old state of the store.
     StaleRead(usize),
+    /// A node's last answer about a key before a read is stale, and the node does not ask again.
+    StalePoll,
+    /// The read with this index is wrong, although the store has the right sum.
+    Misread(usize),
     /// A read of this node overtakes the node's own write.
     UnawaitedFence(u16),
     /// The call with this index fails as soon as the store reports a missing key.
@@ -50,6 +55,24 @@ pub(super) enum Mistake {
     EndlessRetry,
     /// The add with this index is acknowledged, although the store has refused its last swap.
     RefusedAdd(usize),
+    /// The add with this index is acknowledged, although no store has it.
+    EarlyReply(usize),
+    /// A change of the sum has an amount that no adds explain.
+    WrongAmount,
+    /// The result is right without the kill, and wrong with it.
+    Forgotten,
+    /// A killed node has taken a lock, for which the call with this index waits.
+    AbandonedLock(usize),
+    /// A node does not react to an error of a store.
+    UnhandledError,
+    /// This node reports a panic or an exception, and sends nothing.
+    Panic(u16),
+    /// This node exits.
+    Exit(u16),
+    /// A reply does not have the form that its request demands.
+    MalformedReply,
+    /// The result can be right before this step, and cannot after it. Nothing more is known.
+    Decisive,
     /// An old message changes a value.
     OldMessage { is_duplicate: bool },
 }
@@ -65,16 +88,31 @@ impl Failure {
     /// The step that goes wrong. `None` if no step can be singled out.
     pub(super) fn mark(&self, nodes: &mut Nodes<'_>) -> Result<Option<Mark>, Halt> {
         Ok(match &self.violation {
-            Violation::Crash(crash) if crash.is_malformed_reply => self.reply_at(crash.at),
-            Violation::Crash(crash) => Some(self.step(crash.at)),
+            Violation::Crash(crash) => match crash.kind {
+                CrashKind::Exit(node) => Some(self.step(crash.at).proving(Mistake::Exit(node))),
+                CrashKind::MalformedReply => self
+                    .reply_at(crash.at)
+                    .map(|mark| mark.proving(Mistake::MalformedReply)),
+                CrashKind::Protocol => Some(self.step(crash.at)),
+            },
             Violation::Unanswered(call) => self.mark_stall(&self.cluster.calls[*call]),
             Violation::Unserved(call) => self.mark_unserved(*call),
             Violation::MissedAdd { read, .. } => self.mark_missed_add(*read),
             Violation::Changed(old) => Some(self.step(old.arrived).proving(Mistake::OldMessage {
                 is_duplicate: old.is_duplicate,
             })),
-            Violation::Wrong => self.mark_wrong_result(nodes)?,
+            Violation::Wrong => match self.wrong_listing() {
+                Some(call) => self.reply(call),
+                None => self.mark_wrong_result(nodes)?,
+            },
         })
+    }
+
+    /// The call that lists committed offsets, if they are wrong. An execution has at most one.
+    fn wrong_listing(&self) -> Option<&Call> {
+        let mut calls = self.cluster.calls.iter();
+        let listing = calls.find(|call| matches!(call.action, Action::Assign { .. }))?;
+        has_wrong_commit(&self.checked()).then_some(listing)
     }
 
     fn mark_unserved(&self, index: usize) -> Option<Mark> {
@@ -91,8 +129,11 @@ impl Failure {
         }
 
         // The search has tried the same operations without the kill.
-        let kill = self.cluster.faults.first().map(|(at, _)| self.step(*at));
-        self.reply(call).or_else(|| self.mark_stall(call)).or(kill)
+        let kill = self.kill().map(|(at, _)| self.step(at));
+        self.abandoned_lock(index)
+            .or_else(|| self.reply(call))
+            .or_else(|| self.mark_stall(call))
+            .or(kill)
     }
 
     /// Marks the step that keeps an acknowledged add from the read with this index.
@@ -114,7 +155,7 @@ impl Failure {
                 .or_else(|| self.only_unstored_add(&account, read.invoked))
         });
         of_account
-            .or_else(|| self.misread(read))
+            .or_else(|| self.misread(index))
             .or_else(|| self.early_acknowledgement(read, last_answer.at))
     }
 
@@ -130,7 +171,7 @@ impl Failure {
         let is_early = |add: &Call| {
             add.result() == Some(&Reply::AddOk) && add.precedes(read) && !has_stored(add)
         };
-        self.unstored_add(self.cluster.calls.iter().position(is_early)?)
+        self.unstored_add(self.cluster.calls.iter().position(is_early)?, true)
     }
 
     /// The index of a read from a store, before the final ones, that lacks an acknowledged add.
@@ -157,7 +198,8 @@ impl Failure {
         let evident = of_account
             .or_else(|| self.overtaken_read())
             .or_else(|| self.stale_answer(self.wrong_final_read()?))
-            .or_else(|| self.misread(&self.cluster.calls[self.wrong_final_read()?]));
+            .or_else(|| self.stale_poll(self.wrong_final_read()?))
+            .or_else(|| self.misread(self.wrong_final_read()?));
         if evident.is_some() {
             return Ok(evident);
         }
@@ -169,7 +211,12 @@ impl Failure {
             self.observations().next().is_none()
         };
         if may_lack_message && let Some(mark) = self.harmful_delivery(nodes)? {
-            return Ok(Some(mark));
+            // The values of replicas explain more.
+            return Ok(Some(if has_values {
+                mark
+            } else {
+                mark.proving(Mistake::Decisive)
+            }));
         }
 
         // The values of replicas show the wrong merge itself, which may come long after the result is decided.
@@ -215,10 +262,11 @@ impl Failure {
         let [change] = &account.unexplained[..] else {
             return None;
         };
-        Some(Mark {
-            mistake: self.replacement_at(change.at).map(|_| Mistake::Overwrite),
-            ..self.step(change.at)
-        })
+        let mistake = match self.replacement_at(change.at) {
+            Some(_) => Mistake::Overwrite,
+            None => Mistake::WrongAmount,
+        };
+        Some(self.step(change.at).proving(mistake))
     }
 
     /// The acknowledgement before a time of an add that was not stored, if nothing else is wrong with the account.
@@ -231,37 +279,64 @@ impl Failure {
         // An account without a stored add may be that of another key.
         let is_sound = account.unexplained.is_empty() && !account.stored.is_empty();
         let (first, _) = unstored.next().filter(|_| is_sound)?;
-        self.unstored_add(first)
+        self.unstored_add(first, true)
             .filter(|_| unstored.next().is_none())
     }
 
-    /// Marks the acknowledgement of the add with this index, which was not stored.
-    fn unstored_add(&self, add: usize) -> Option<Mark> {
-        Some(Mark {
-            mistake: self.last_refusal(add).map(|_| Mistake::RefusedAdd(add)),
-            ..self.reply(&self.cluster.calls[add])?
-        })
+    /// Marks the acknowledgement of the add with this index, which the sum lacks. With `is_unstored`, the caller has
+    /// shown that the store does not have it.
+    fn unstored_add(&self, add: usize, is_unstored: bool) -> Option<Mark> {
+        let call = &self.cluster.calls[add];
+        let reply = self.reply(call)?;
+        let is_unstored = is_unstored || !self.may_have_stored(call, reply.at);
+        let mistake = match self.last_refusal(add) {
+            Some(_) => Some(Mistake::RefusedAdd(add)),
+            None => is_unstored.then_some(Mistake::EarlyReply(add)),
+        };
+        Some(Mark { mistake, ..reply })
     }
 
-    /// The last swap during a call, if the store has refused it, and the call's node has changed nothing meanwhile.
+    /// The last swap during a call, if the store has refused it. A node may serve several calls at once. So it must
+    /// have replied to this one in the same step, or have changed nothing meanwhile.
     pub(super) fn last_refusal(&self, call: usize) -> Option<(&TraceEvent, &Observation)> {
-        if self.observations_during(call).any(|(_, seen)| seen.changed) {
-            return None;
-        }
-
-        self.observations_during(call)
+        let (event, seen) = self
+            .observations_during(call)
             .filter(|(_, seen)| matches!(seen.request, KvRequest::CompareAndSwap { .. }))
-            .last()
-            .filter(|(_, seen)| is_refused(seen))
+            .last()?;
+
+        let is_own = matches!(self.cluster.calls[call].reply, Some((at, _)) if at == event.at)
+            || !self.observations_during(call).any(|(_, seen)| seen.changed);
+        (is_own && is_refused(seen)).then_some((event, seen))
     }
 
-    /// The wrong reply to a read, if every acknowledged add was rightly stored before the read began.
-    fn misread(&self, read: &Call) -> Option<Mark> {
-        let acknowledged: i128 = self.cluster.acknowledged(read.invoked).sum();
-        let account = self.account(read.invoked, |total| total == acknowledged)?;
-        let is_sound = account.unexplained.is_empty() && !account.stored.is_empty();
-        self.reply(read)
-            .filter(|_| is_sound && self.cluster.faults.is_empty())
+    /// True if the store has the sum of all adds that were acknowledged before a call, and no wrong change.
+    fn has_right_sum_before(&self, call: &Call) -> bool {
+        let acknowledged: i128 = self.cluster.acknowledged(call.invoked).sum();
+        self.account(call.invoked, |total| total == acknowledged)
+            .is_some_and(|it| it.unexplained.is_empty() && !it.stored.is_empty())
+    }
+
+    /// The wrong reply to the read with this index, if the store had the right sum before it began.
+    fn misread(&self, index: usize) -> Option<Mark> {
+        let read = &self.cluster.calls[index];
+        let is_shown = self.has_right_sum_before(read) && self.cluster.faults.is_empty();
+        let reply = self.reply(read).filter(|_| is_shown)?;
+        Some(reply.proving(Mistake::Misread(index)))
+    }
+
+    /// The last stale answer that the node of a read got before it, unless a current one for that key has followed.
+    fn stale_poll(&self, index: usize) -> Option<Mark> {
+        let read = &self.cluster.calls[index];
+        let (replied, _) = read.reply.as_ref()?;
+        let answers = self
+            .observations()
+            .filter(|(event, _)| event.to == Endpoint::Node(read.node) && event.at <= *replied);
+        let last: BTreeMap<_, _> = answers.map(|it| (key_of(&it.1.request), it)).collect();
+
+        let stale = last.into_values().filter(|(_, seen)| is_stale(seen));
+        let at = stale.map(|(event, _)| event.at).max()?;
+        self.has_right_sum_before(read)
+            .then(|| self.step(at).proving(Mistake::StalePoll))
     }
 
     /// Marks the decisive step, or a write that leads to it. The `account` is that of the wrong sum.
@@ -283,7 +358,8 @@ impl Failure {
 
         if self.cluster.faults.iter().any(|(at, _)| *at == decisive) {
             let write = self.write_after_kill(nodes, &checkpoints[index..])?;
-            return Ok(Some(write.unwrap_or_else(|| self.step(decisive))));
+            let of_node = write.or_else(|| self.acknowledgement_before_kill());
+            return Ok(of_node.or_else(|| Some(self.step(decisive).proving(Mistake::Forgotten))));
         }
 
         // An add that is overwritten before its acknowledgement is lost only by the latter. The overwrite explains more.
@@ -305,14 +381,20 @@ impl Failure {
         }
         if let Some(add) = self.lost_add_acknowledged_at(decisive) {
             let is_stored = account.is_some_and(|it| it.stored.contains(&add));
-            return Ok(self.unstored_add(add).filter(|_| !is_stored));
+            return Ok(self
+                .unstored_add(add, account.is_some())
+                .filter(|_| !is_stored));
         }
         if index == 0
             || self.is_sound_change(nodes, &checkpoints[index - 1], &checkpoints[index])?
         {
             return Ok(None);
         }
-        Ok(Some(self.step(decisive)))
+        let mistake = match self.replacement_at(decisive) {
+            Some(_) => Mistake::Overwrite,
+            None => Mistake::Decisive,
+        };
+        Ok(Some(self.step(decisive).proving(mistake)))
     }
 
     /// True if the step before the state `after` changes a counter's store, but the sum only by adds of clients.
@@ -420,16 +502,13 @@ impl Failure {
         Ok(None)
     }
 
-    /// The write at this time, if it replaces a value that matters. Nobody reads the key of a fence.
+    /// The write at this time, if it replaces a value that matters.
     fn replacement_at(&self, at: Time) -> Option<(&TraceEvent, &Observation)> {
         let (event, seen) = self.observation_at(at)?;
         let KvRequest::Write { key, .. } = &seen.request else {
             return None;
         };
-        let is_read = self.observations().any(|(_, other)| {
-            key_of(&other.request) == Some(key) && !matches!(other.request, KvRequest::Write { .. })
-        });
-        (seen.changed && seen.held.is_some() && is_read).then_some((event, seen))
+        (seen.changed && seen.held.is_some() && self.is_read(key)).then_some((event, seen))
     }
 
     /// The message between nodes before which they recover from any loss, and after which they do not. An example is an
@@ -513,7 +592,7 @@ impl Failure {
     }
 
     /// Marks the reply to a call.
-    fn reply(&self, call: &Call) -> Option<Mark> {
+    pub(super) fn reply(&self, call: &Call) -> Option<Mark> {
         let mut events = self.recording.trace.iter();
         let request = events.find(|event| event.at == call.invoked && event.from.is_client())?;
         let reply = events.find(|event| event.to == request.from)?;

@@ -1,20 +1,23 @@
 //! Confirms a failure on fresh nodes, and explains it.
 //!
 //! The execution itself is the explanation. `mark` finds the step that goes wrong, and `explanation` names a cause if
-//! that step proves one. `stall` does the finding for a request without an answer, and `account` relates the changes of
-//! a store to the adds.
+//! that step proves one. `stall` does the finding for a request without an answer, and `restart` for an execution with a
+//! kill. `account` relates the changes of a store to the adds.
 
 mod account;
 mod explanation;
 mod mark;
+mod restart;
 mod stall;
 
-use quipu_node::{Reply, Service, Time};
-use quipu_sim::{Endpoint, LossCause, Observation, Probes, StoreChange, TraceEvent, TraceKind};
+use quipu_node::{KvRequest, Reply, Service, Time, Value};
+use quipu_sim::{
+    Endpoint, LossCause, Observation, Probes, StoreChange, TraceEvent, TraceKind, key_of,
+};
 
 use self::mark::{Mark, Mistake};
-use super::cluster::{Cluster, Crash};
-use super::ending::{SHORT_WAITS, Violation};
+use super::cluster::{Call, Cluster, Crash, CrashKind};
+use super::ending::{SHORT_WAITS, Violation, has_wrong_commit};
 use super::nodes::{Halt, Nodes};
 use super::recording::Recording;
 use crate::check::{AcceptableSums, Checked, FindingName, Goal, GoalName, Validity};
@@ -24,6 +27,19 @@ use crate::workload::{check, value_text};
 
 /// The maximum length of a value in a sentence.
 const MAX_VALUE_CHARS: usize = 60;
+
+/// The way in which the nodes of a counterexample fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Breakdown {
+    /// A reply is wrong, malformed or an error.
+    WrongReply,
+    /// A request gets no answer, although nothing has failed.
+    Hang,
+    /// A node exits, after it has answered `init`.
+    Exit,
+    /// A node does not start, or prints something that no client or node can receive.
+    Protocol,
+}
 
 /// A wrong execution of fresh nodes.
 #[derive(Clone, Debug)]
@@ -44,16 +60,34 @@ pub struct Counterexample {
     pub faults: Vec<String>,
     /// The changes of `seq-kv`, in order.
     pub changes: Vec<StoreChange>,
-    /// True if a node crashes, or prints something that no client or node can receive.
-    pub is_crash: bool,
-    /// True if a request gets no answer, although nothing has failed.
-    pub hangs: bool,
+    /// The way in which its nodes fail.
+    pub breakdown: Breakdown,
 }
 
 impl Counterexample {
     /// The wrong result, as a sentence without a full stop.
     pub fn symptom(&self) -> &str {
         self.checked.goals.first().map_or("", |goal| &goal.measured)
+    }
+
+    /// True if a node exits, or breaks the protocol so that it cannot go on.
+    pub const fn is_crash(&self) -> bool {
+        matches!(self.breakdown, Breakdown::Exit | Breakdown::Protocol)
+    }
+
+    /// True if a node writes a key that it has read, without comparing its value.
+    pub(super) fn has_blind_write(&self) -> bool {
+        let requests = self.run.trace.iter().filter_map(|event| match &event.kind {
+            TraceKind::Observed(seen) => Some((event.to, &seen.request)),
+            _ => None,
+        });
+        requests.clone().any(|(node, request)| match request {
+            KvRequest::Write { key, .. } => {
+                let read = KvRequest::Read { key: key.clone() };
+                requests.clone().any(|other| other == (node, &read))
+            }
+            _ => false,
+        })
     }
 
     /// True if a message between nodes is lost in it.
@@ -171,7 +205,10 @@ impl Failure {
                 _ => finding.sentence = None,
             }
         }
-        checked.causes = Vec::from_iter(mark.and_then(|mark| self.cause(mark)));
+        checked.causes = Vec::from_iter(match mark {
+            Some(mark) => self.cause(mark),
+            None => self.missing_reply_cause(),
+        });
 
         let store = self.cluster.stores.get(&Service::SeqKv);
         Counterexample {
@@ -181,10 +218,21 @@ impl Failure {
             marked: mark.map(|mark| mark.at),
             marked_message: mark.and_then(|mark| mark.message),
             changes: store.iter().flat_map(|it| it.changes().cloned()).collect(),
-            hangs: matches!(self.violation, Violation::Unanswered(_)),
-            is_crash: matches!(&self.violation, Violation::Crash(crash) if !crash.is_malformed_reply),
+            breakdown: self.breakdown(),
             probes: self.recording.probes.unwrap_or_default(),
             faults: self.recording.faults.iter().map(|it| escaped(it)).collect(),
+        }
+    }
+
+    const fn breakdown(&self) -> Breakdown {
+        match &self.violation {
+            Violation::Crash(crash) => match crash.kind {
+                CrashKind::Exit(_) => Breakdown::Exit,
+                CrashKind::Protocol => Breakdown::Protocol,
+                CrashKind::MalformedReply => Breakdown::WrongReply,
+            },
+            Violation::Unanswered(_) => Breakdown::Hang,
+            _ => Breakdown::WrongReply,
         }
     }
 
@@ -235,7 +283,7 @@ impl Failure {
             Violation::Wrong => {
                 let is_stale = matches!(
                     mark.and_then(|mark| mark.mistake),
-                    Some(Mistake::StaleRead(_) | Mistake::UnawaitedFence(_))
+                    Some(Mistake::StaleRead(_) | Mistake::StalePoll | Mistake::UnawaitedFence(_))
                 );
                 let (name, demand) = if is_stale {
                     (
@@ -249,6 +297,8 @@ impl Failure {
                     )
                 } else if self.cluster.spec().is_counter() {
                     (workload, "every add counts exactly once")
+                } else if has_wrong_commit(checked) {
+                    (workload, "committed offsets are kept")
                 } else if self.cluster.spec().is_log() {
                     (workload, "no message is lost or reordered")
                 } else {
@@ -308,10 +358,31 @@ impl Failure {
         })
     }
 
-    fn acceptable_sums(&self) -> Option<AcceptableSums> {
+    /// True if some node reads or compares this key. Nobody reads the key of a fence.
+    fn is_read(&self, key: &Value) -> bool {
+        self.observations().any(|(_, seen)| {
+            key_of(&seen.request) == Some(key) && !matches!(seen.request, KvRequest::Write { .. })
+        })
+    }
+
+    /// True if a change of a store, up to a time, may include an add. A peer may store it if nodes send each other messages.
+    fn may_have_stored(&self, add: &Call, until: Time) -> bool {
+        let may_forward = self.has_messages_between_nodes();
+        self.observations().any(|(event, seen)| {
+            seen.changed
+                && (add.invoked..=until).contains(&event.at)
+                && (may_forward || event.to == Endpoint::Node(add.node))
+                && key_of(&seen.request).is_some_and(|key| self.is_read(key))
+        })
+    }
+
+    fn checked(&self) -> Checked {
         let cluster = &self.cluster;
-        let checked = check(&cluster.spec().options, &cluster.history(), &cluster.faults);
-        checked.workload().acceptable.clone()
+        check(&cluster.spec().options, &cluster.history(), &cluster.faults)
+    }
+
+    fn acceptable_sums(&self) -> Option<AcceptableSums> {
+        self.checked().workload().acceptable.clone()
     }
 
     /// The first wrong final read of a counter: its node, its sum, and the sums that would be right.

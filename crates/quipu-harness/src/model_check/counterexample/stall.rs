@@ -10,7 +10,7 @@ use super::mark::{Mark, Mistake};
 use crate::model_check::cluster::Call;
 
 /// The number of equal refused swaps from which a loop counts as endless.
-const MIN_ATTEMPTS: usize = 3;
+pub(super) const MIN_ATTEMPTS: usize = 3;
 
 /// A request that a store has served.
 type Exchange<'a> = (&'a TraceEvent, &'a Observation);
@@ -57,13 +57,14 @@ impl Failure {
         let error = errors.find(|it| {
             it.node == call.node && it.at >= call.invoked && !self.sends_at(node, it.at)
         })?;
-        Some(self.step(error.at))
+        Some(self.step(error.at).proving(Mistake::Panic(call.node)))
     }
 
     /// The last answer of a store to the node, if it is an error to which the node does not react.
     fn ignored_refusal(&self, node: Endpoint, exchanges: &[Exchange<'_>]) -> Option<Mark> {
         let (event, seen) = exchanges.last()?;
-        (is_refused(seen) && !self.sends_at(node, event.at)).then(|| self.step(event.at))
+        let is_ignored = is_refused(seen) && !self.sends_at(node, event.at);
+        is_ignored.then(|| self.step(event.at).proving(Mistake::UnhandledError))
     }
 
     fn sends_at(&self, node: Endpoint, at: Time) -> bool {

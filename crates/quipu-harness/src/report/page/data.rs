@@ -51,6 +51,9 @@ pub struct PageData {
     pub operations: Vec<PageOperation>,
     /// The faults as time intervals.
     pub faults: Vec<PageFault>,
+    /// A sentence about a requested fault that had no effect.
+    #[serde(skip)]
+    pub fault_remark: Option<String>,
     /// The recorded messages, in the order of sending.
     pub messages: Vec<PageMessage>,
     /// Other events at nodes and services.
@@ -67,6 +70,9 @@ pub struct PageData {
     pub proofs: Vec<PageProof>,
     /// The run, told in sentences; empty for long runs.
     pub story: Vec<String>,
+    /// The index of the sentence in `story` whose step goes wrong.
+    #[serde(skip)]
+    pub marked: Option<usize>,
     /// The stderr in the steps of the story, by the index of their sentence.
     #[serde(skip)]
     pub story_stderr: BTreeMap<usize, PageLog>,

@@ -109,6 +109,8 @@ pub(super) struct Excerpt {
     title: String,
     from: f64,
     to: f64,
+    /// The time of the message on which the view opens.
+    focus: f64,
 }
 
 impl Embedded {
@@ -243,15 +245,16 @@ fn messages(data: &PageData, clock: Clock) -> (Vec<&PageMessage>, Vec<Excerpt>) 
             .get(index)
             .map_or(0.0, |message| clock.millis(message.sent))
     };
-    let excerpt = |title: &str, from: usize, to: usize| Excerpt {
+    let excerpt = |title: &str, from: usize, focus: usize, to: usize| Excerpt {
         title: title.into(),
         from: sent_at(from),
         to: sent_at(to),
+        focus: sent_at(focus),
     };
 
     let mut excerpts = Vec::new();
     if let Some(last) = indices.last() {
-        excerpts.push(excerpt("Beginning", 0, *last));
+        excerpts.push(excerpt("Beginning", 0, 0, *last));
     }
 
     if let Some(decisive) = of_load
@@ -260,7 +263,7 @@ fn messages(data: &PageData, clock: Clock) -> (Vec<&PageMessage>, Vec<Excerpt>) 
     {
         let half = MAX_MESSAGES_AROUND / 4;
         let window = decisive.saturating_sub(half)..(decisive + half).min(of_load.len());
-        excerpts.push(excerpt(CAUSE, window.start, window.end - 1));
+        excerpts.push(excerpt(CAUSE, window.start, decisive, window.end - 1));
         indices.extend(window);
     }
 
@@ -277,6 +280,7 @@ fn messages(data: &PageData, clock: Clock) -> (Vec<&PageMessage>, Vec<Excerpt>) 
             excerpts.push(excerpt(
                 &format!("Wrong read {}", number + 1),
                 window.start,
+                after.saturating_sub(1),
                 window.end - 1,
             ));
             indices.extend(window);

@@ -13,7 +13,7 @@ use super::data::{
 use super::{proof, why};
 use crate::cause::culprit;
 use crate::cause::story::Sentence;
-use crate::check::{Checked, Finding, Validity};
+use crate::check::{Checked, Finding, FindingName, Validity};
 use crate::history::{Action, Operation, Options, Outcome, Run, fault_window};
 
 /// The labels of a run on its page, and the paths of its files.
@@ -73,14 +73,23 @@ impl PageData {
             mistakes: run.mistakes.iter().map(PageMistake::from).collect(),
             operations,
             faults: faults(run),
+            fault_remark: fault_window::lacks_partition(options, run)
+                .then(|| "The options ask for partitions, but no link was cut".into()),
             messages,
             events,
             messages_total: run.network.all.send_count,
             story: story.iter().map(|sentence| sentence.text.clone()).collect(),
+            marked: marked(checked, story),
             story_stderr: story_stderr(story),
             files: labels.files.to_vec(),
         }
     }
+}
+
+/// The sentence with the decisive message of the first cause.
+fn marked(checked: &Checked, story: &[Sentence]) -> Option<usize> {
+    let decisive = checked.causes.first()?.message?;
+    story.iter().position(|it| it.messages.contains(&decisive))
 }
 
 fn story_stderr(story: &[Sentence]) -> BTreeMap<usize, PageLog> {
@@ -116,7 +125,10 @@ impl From<&Finding> for PageFinding {
             name: finding.name.to_string(),
             verdict: finding.validity.into(),
             sentence: finding.sentence.clone(),
-            details: scalar_details(finding),
+            details: match finding.name {
+                FindingName::Challenge => "see the goals above".into(),
+                _ => scalar_details(finding),
+            },
         }
     }
 }

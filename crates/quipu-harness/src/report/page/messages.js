@@ -25,28 +25,34 @@ function messagesView(canvas) {
     },
   });
   const jumps = document.getElementById('messages-jumps');
-  data.excerpts.forEach((excerpt, index) => {
+  data.excerpts.forEach((excerpt) => {
     const button = document.createElement('button');
     button.type = 'button';
     button.textContent = excerpt.title;
-    button.addEventListener('click', () => view.show(...opening(excerpt, index > 0)));
+    button.addEventListener('click', () => view.show(...opening(excerpt)));
     jumps.append(button);
   });
   // Hundreds of arrows are unreadable, so show only the excerpt around the cause at first, or else the first part.
   const cause = data.excerpts.find((excerpt) => excerpt.title === 'Cause');
   const first = messages.slice(0, 48);
-  if (cause) view.show(...opening(cause, false));
+  if (cause) view.show(...opening(cause));
   else view.show(first[0].from - margin / 50, Math.max(...first.map((message) => message.to)));
   return view;
 }
 
-/** The part of an excerpt to show first: its beginning, or its end for a wrong read. */
-function opening(excerpt, atEnd) {
-  const inside = data.messages.map((message) => message.sent).filter((at) => at >= excerpt.from && at <= excerpt.to);
-  const from = atEnd ? inside[Math.max(0, inside.length - 70)] : inside[0];
-  const to = atEnd ? excerpt.to : inside[Math.min(inside.length - 1, 48)];
-  const margin = (to - from) * 0.02 + 0.2;
-  return [from - margin, to + margin];
+/** The part of an excerpt to show first: the messages next to its focus. It ends where the network is idle. */
+function opening(excerpt) {
+  const [most, idle] = [16, 500];
+  const inside = data.messages.filter((message) => message.sent >= excerpt.from && message.sent <= excerpt.to);
+  const focus = Math.max(0, inside.findLastIndex((message) => message.sent <= excerpt.focus));
+  const follows = (index) => inside[index].sent - inside[index - 1].sent < idle;
+  let [first, last] = [focus, focus];
+  while (first > 0 && focus - first < most && follows(first)) first -= 1;
+  while (last + 1 < inside.length && last - first < 1.5 * most && follows(last + 1)) last += 1;
+
+  const [from, to] = [inside[first].sent, inside[last].received[0] ?? inside[last].sent];
+  const margin = (to - from) * 0.05 + 0.2;
+  return [from - margin, to + 4 * margin];
 }
 
 function fate(message) {

@@ -10,6 +10,7 @@ use super::embed::{Embedded, MAX_FAULTS, MAX_LANES};
 use super::plots::function_rows;
 use super::text::{count, counted, escape, format_duration, shorten};
 use crate::check::FindingName;
+use crate::text::percentage;
 
 /// Maximum number of rows in a table.
 const MAX_ROWS: usize = 60;
@@ -53,6 +54,11 @@ pub(super) fn header(data: &PageData) -> String {
         .seed
         .map(|seed| format!("<div><dt>Seed</dt><dd>{seed}</dd></div>"))
         .unwrap_or_default();
+    let hidden = if data.command.is_empty() {
+        " hidden"
+    } else {
+        ""
+    };
 
     format!(
         "<p class='kicker'>Quipu run report</p><h1>{}</h1>\
@@ -60,7 +66,7 @@ pub(super) fn header(data: &PageData) -> String {
          <div><p class='word'>{}</p><p>{}</p></div></div>\
          <dl class='meta'><div><dt>Node</dt><dd>{}</dd></div>{seed}\
          {times}</dl>\
-         <div class='command'><code id='command'>{}</code><button type='button' id='copy' hidden>Copy</button></div>",
+         <div class='command'{hidden}><code id='command'>{}</code><button type='button' id='copy' hidden>Copy</button></div>",
         escape(&data.title),
         data.verdict.class(),
         icon(data.verdict),
@@ -149,7 +155,16 @@ pub(super) fn story(data: &PageData) -> String {
 fn story_items(data: &PageData) -> String {
     let mut items = String::new();
     for (index, text) in data.story.iter().enumerate() {
-        write!(items, "<li>{}", escape(&shorten(text, MAX_ITEM_CHARS))).expect(TO_STRING);
+        let text = escape(&shorten(text, MAX_ITEM_CHARS));
+        if data.marked == Some(index) {
+            write!(
+                items,
+                "<li class='marked'><b>This step goes wrong:</b> {text}"
+            )
+            .expect(TO_STRING);
+        } else {
+            write!(items, "<li>{text}").expect(TO_STRING);
+        }
         if let Some(log) = data.story_stderr.get(&index) {
             let (node, lines) = (escape(&log.node), escape(&log.lines.join("\n")));
             write!(
@@ -184,11 +199,10 @@ pub(super) fn metrics(data: &PageData) -> String {
     };
 
     if let Some(all) = rows.get("") {
-        let share = 100.0 * all.ok as f64 / all.total() as f64;
         let share = if all.ok == all.total() {
             "100 %".to_owned()
         } else {
-            format!("{:.2} %", (share * 100.0).floor() / 100.0)
+            format!("{} %", percentage(all.ok, all.total()))
         };
         let failed = count(all.fail);
         let open = count(all.info);
@@ -531,9 +545,16 @@ pub(super) fn messages(data: &PageData, embedded: &Embedded) -> String {
 
 /// The faults as a table.
 pub(super) fn faults(data: &PageData) -> String {
+    let remark = match &data.fault_remark {
+        Some(remark) => format!("<p class='lead'>{}.</p>", escape(remark)),
+        None => String::new(),
+    };
+    let heading = "<section aria-labelledby='faults-title'><h2 id='faults-title'>Faults</h2>";
     if data.faults.is_empty() {
-        return String::new();
+        let section = format!("{heading}{remark}</section>");
+        return if remark.is_empty() { remark } else { section };
     }
+
     let mut rows = String::new();
     for fault in data.faults.iter().take(MAX_FAULTS.min(MAX_ROWS)) {
         let at = |nanos: u64| format!("{:.2} s", nanos.saturating_sub(data.began) as f64 / 1e9);
@@ -546,7 +567,7 @@ pub(super) fn faults(data: &PageData) -> String {
         .expect(TO_STRING);
     }
     format!(
-        "<section aria-labelledby='faults-title'><h2 id='faults-title'>Faults</h2><div class='scroll' tabindex='0'><table><thead><tr><th scope='col'>Kind</th>\
+        "{heading}{remark}<div class='scroll' tabindex='0'><table><thead><tr><th scope='col'>Kind</th>\
          <th scope='col'>Description</th><th scope='col' class='number'>Start</th><th scope='col' class='number'>End</th><th scope='col' class='number'>Duration</th></tr></thead>\
          <tbody>{rows}</tbody></table></div>{}</section>",
         truncation_note(data.faults.len(), MAX_ROWS, "fault")

@@ -93,21 +93,28 @@ pub(super) fn section(data: &PageData) -> String {
             format_args!("<p class='why'>{word}{}.</p>", escape(&cause.sentence)),
         );
     }
-    section.extend(data.causes.first().map(evidence));
+    if let Some(first) = data.causes.first() {
+        section.push_str(&lesson(first));
+        // A single step explains little. The story that follows has it in its context.
+        if data.marked.is_none() || first.story.len() > 1 {
+            section.push_str(&evidence(first));
+        }
+    }
     section.extend(data.log.as_ref().map(log));
     section + "</section>"
 }
 
-/// The lesson about a cause, and its messages as sentences and as a diagram.
+fn lesson(cause: &PageCause) -> String {
+    if cause.lesson.is_empty() {
+        return String::new();
+    }
+    let lesson = escape(&cause.lesson);
+    format!("<p class='lead'>Related lesson: <code>quipu learn {lesson}</code></p>")
+}
+
+/// The messages of a cause, as sentences and as a diagram.
 fn evidence(first: &PageCause) -> String {
     let mut section = String::new();
-    if !first.lesson.is_empty() {
-        let lesson = escape(&first.lesson);
-        append(
-            &mut section,
-            format_args!("<p class='lead'>Related lesson: <code>quipu learn {lesson}</code></p>"),
-        );
-    }
     append(
         &mut section,
         format_args!("<div class='story'><ol>{}</ol>", items(&first.story)),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quipu_sim::{LossCause, TraceKind};
 
 use crate::history::fault_window::{self, Occurred};
-use crate::history::{ImportedFaultKind, NemesisKind, Options, Run};
+use crate::history::{ImportedFaultKind, Options, Run};
 use crate::text::counted;
 
 /// Lists the faults that had an effect, and points out a requested partition that cut no link.
@@ -16,7 +16,7 @@ pub(super) fn line(options: &Options, run: &Run) -> String {
         .map(|faults| describe(faults, run))
         .collect();
     let was_cut = occurred.iter().any(|faults| faults.kind == "partition");
-    if options.nemesis.contains(&NemesisKind::Partition) && !was_cut {
+    if fault_window::lacks_partition(options, run) {
         let remark = match options.node_count {
             1 => " (a single node has none)",
             // A thorough run schedules a partition, so either the load ended before it, or shrinking removed it.

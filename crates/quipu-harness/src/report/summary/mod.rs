@@ -13,7 +13,7 @@ use crate::cause::{self, culprit, story};
 use crate::check::{Checked, Finding, FindingName, Goal, ReadCheck, Validity};
 use crate::history::{Action, Options, Run, StderrTail};
 use crate::statistics::quantile;
-use crate::text::{counted, printable};
+use crate::text::{counted, percentage, printable};
 
 /// The label that begins a line about a node's protocol mistake.
 pub const MISTAKE_LABEL: &str = "mistake";
@@ -86,6 +86,18 @@ pub fn explanation(options: &Options, run: &Run, checked: &Checked) -> Vec<Strin
     lines.extend(steps(run, checked));
     lines.extend(log(options, run, checked));
     lines
+}
+
+/// The operations that contradict each other, or else the request and the reply of the one that fails a run.
+pub(super) fn wrong_operations(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
+    let mut lines = proof(run, checked);
+    if lines.is_empty() {
+        lines = exchange::lines(options, run, checked);
+    }
+    lines
+        .iter()
+        .map(|line| printable(line, LINE_CHARS))
+        .collect()
 }
 
 /// The goals of a challenge as a table: each demand beside its measured value, and whether Maelstrom checks it too.
@@ -181,15 +193,16 @@ fn operations(checked: &Checked) -> String {
 }
 
 fn availability(options: &Options, checked: &Checked) -> String {
-    let percent = 100.0 * checked.stats.ok_fraction();
+    let all = checked.stats.all;
+    let percent = percentage(all.ok, all.total());
     match options.availability {
         Some(target) => {
             format!(
-                "available    {percent:.2} % of operations (required: {:.2} %)",
+                "available    {percent} % of operations (required: {:.2} %)",
                 100.0 * target
             )
         }
-        None => format!("available    {percent:.2} % of operations"),
+        None => format!("available    {percent} % of operations"),
     }
 }
 

@@ -29,7 +29,7 @@ use crate::world::{Arrival, World};
 const WATCH_EVERY: Duration = Duration::from_millis(250);
 
 /// Runs a test in `world`. After the set-up, calls `watch` at least every quarter second of the world's time, and stops
-/// the run if it returns `Break`. The run also ends once all nodes have exited.
+/// the run if it returns `Break`. The run also ends once a node has exited.
 pub fn run(
     options: &Options,
     plan: &Plan,
@@ -131,12 +131,10 @@ struct Runner<'a> {
     options: &'a Options,
     world: &'a mut dyn World,
     watch: &'a mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
-    /// True if the run must end now: `watch` has stopped it, or too many nodes have exited.
+    /// True if the run must end now: `watch` has stopped it, or a node has exited.
     interrupted: bool,
     /// The usual time for which a client waits for a reply.
     client_timeout: Duration,
-    /// The number of nodes whose exit ends the run.
-    exit_limit: usize,
     feed: Feed,
     /// The faults that are still to come, in order of time.
     faults: VecDeque<TimedFault>,
@@ -179,7 +177,6 @@ impl<'a> Runner<'a> {
             watch,
             interrupted: false,
             client_timeout: CLIENT_TIMEOUT,
-            exit_limit: options.node_count.into(),
             feed,
             faults: faults.into(),
             workers: Vec::new(),
@@ -456,9 +453,9 @@ impl<'a> Runner<'a> {
     /// Marks the open operations as indeterminate, stops the world and returns the record of the run.
     fn finish(mut self) -> Run {
         let ended = self.world.now();
-        let has_crashed = self.has_crashed();
+        let has_crashed = self.world.has_exited_node();
         let reason = if has_crashed {
-            "the nodes have exited"
+            "a node has exited"
         } else {
             INTERRUPTED
         };
@@ -511,12 +508,8 @@ impl<'a> Runner<'a> {
         if let Some(arrival) = self.world.run_until(until) {
             self.receive(&arrival);
         }
-        self.interrupted |= self.has_crashed();
+        self.interrupted |= self.world.has_exited_node();
         self.report_progress();
-    }
-
-    fn has_crashed(&self) -> bool {
-        self.world.exited_count() >= self.exit_limit
     }
 
     /// Calls `watch`, and marks the run as interrupted if it returns `Break`.

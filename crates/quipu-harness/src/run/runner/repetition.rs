@@ -9,7 +9,6 @@ impl Runner<'_> {
     /// Sends the requests in their order, until one has no answer or a node exits. Each keeps its index in the history.
     pub(super) fn repeat(&mut self, repetition: &RepeatedRun) {
         self.client_timeout = repetition.timeout;
-        self.exit_limit = 1;
         for node in 0..self.options.node_count {
             let is_lagging = repetition.lagging.contains(&node);
             self.set_staleness(

@@ -3,7 +3,7 @@
 //! In an extra run, *rounds* follow the load. Each round sends adds and then reads every node.
 
 use quipu_node::Service;
-use quipu_sim::{Endpoint, Fault};
+use quipu_sim::Fault;
 
 use super::Meter;
 use crate::check::{FindingName, Goal, GoalName, Validity};
@@ -14,16 +14,11 @@ impl Meter<'_> {
     /// The goal that the nodes use `seq-kv`, and no other store. `None` if messages were not recorded, or if an extra
     /// run meets it, because the official run already reports it.
     pub(super) fn store_goal(&self) -> Option<Goal> {
-        let requests = |service| {
-            self.sent_messages()
-                .filter(|event| event.to == Endpoint::Service(service))
-                .count()
-        };
-        let seq_kv_requests = requests(Service::SeqKv);
+        let seq_kv_requests = self.requests_to(Service::SeqKv);
         let mut measured = vec![format!("{} to seq-kv", counted(seq_kv_requests, "request"))];
         // `lin-tso` stores nothing.
         for other in [Service::LinKv, Service::LwwKv] {
-            let count = requests(other);
+            let count = self.requests_to(other);
             if count > 0 {
                 measured.push(format!("{count} to {other}"));
             }
@@ -137,6 +132,12 @@ impl Meter<'_> {
         let when = format!("with {} clients", self.options.concurrency);
         match rounds.count() {
             0 => vec![self.goal_from_final_reads(GoalName::OverlappingRequests, OVERLAP, &when)],
+            // An old state has a lower sum, so a higher one is no stale read.
+            _ if self.reads_too_much() => vec![self.goal_from_final_reads(
+                GoalName::Finding(FindingName::Workload),
+                "every add counts exactly once",
+                &when,
+            )],
             rounds => vec![
                 Goal::new(
                     GoalName::OverlappingRequests,
@@ -154,6 +155,14 @@ impl Meter<'_> {
                 ),
             ],
         }
+    }
+
+    /// True if a final read is higher than any acceptable sum.
+    fn reads_too_much(&self) -> bool {
+        let acceptable = self.checked.workload().acceptable.as_ref();
+        let highest = acceptable.and_then(|it| it.intervals().last().map(|(_, high)| *high));
+        let mut finals = self.run.history.iter().filter(|op| op.is_final);
+        highest.is_some() && finals.any(|op| op.counter() > highest)
     }
 
     /// A goal that the final reads decide. `when` describes what came before them.

@@ -18,6 +18,7 @@
 mod counter;
 mod short_run;
 
+use quipu_node::Service;
 use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 
 use crate::check::{Checked, FindingName, Goal, GoalName, ReadCheckName, Validity};
@@ -257,7 +258,8 @@ impl Meter<'_> {
                 ]
             }
             Challenge::ReadUncommitted | Challenge::ReadCommitted => {
-                vec![self.own_writes(), self.write_cycles()]
+                let goals = [self.own_writes(), self.write_cycles()];
+                goals.into_iter().chain(self.no_store()).collect()
             }
             _ => Vec::new(),
         }
@@ -329,6 +331,26 @@ impl Meter<'_> {
             "transactions do not interleave their writes (G0)",
             "cycle",
         )
+    }
+
+    /// The goal that the nodes replicate their data themselves. Partitions spare the stores, so a node that keeps its
+    /// data there only seems totally available. `None` if messages were not recorded.
+    fn no_store(&self) -> Option<Goal> {
+        let stores = [Service::SeqKv, Service::LinKv, Service::LwwKv];
+        let requests: usize = stores.into_iter().map(|it| self.requests_to(it)).sum();
+        let goal = Goal::new(
+            GoalName::NoStore,
+            "nodes replicate by themselves, without a store",
+            format!("{} to stores", counted(requests, "request")),
+            Some(Validity::of(requests == 0)),
+        );
+        (!self.run.trace.is_empty()).then_some(goal)
+    }
+
+    fn requests_to(&self, service: Service) -> usize {
+        let sent = self.sent_messages();
+        sent.filter(|it| it.to == Endpoint::Service(service))
+            .count()
     }
 
     /// The goal that every read succeeds. A node that answers reads from its own data can do so during a partition.

@@ -114,7 +114,7 @@ fn collect(event: ChildEvent, stderr: &[String], sent: &mut Vec<Message>) -> Res
         ChildEventKind::PartialLine(_) => return Ok(()),
         ChildEventKind::Ended => {
             let lines: Vec<_> = stderr.iter().map(|line| quoted(line)).collect();
-            return Err(Stopped::Crashed(match &lines[..] {
+            return Err(Stopped::Exited(match &lines[..] {
                 [] => "exits without any output".into(),
                 _ => format!("exits.\nIts output was:\n{}", lines.join("\n")),
             }));

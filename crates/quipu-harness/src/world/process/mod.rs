@@ -19,6 +19,7 @@ mod launch;
 pub(crate) mod mistakes;
 mod monitor;
 mod names;
+mod noise;
 mod probing;
 mod replies;
 mod routing;

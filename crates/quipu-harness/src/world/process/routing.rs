@@ -298,6 +298,7 @@ impl ProcessWorld {
             body,
         );
 
+        process.tail().on_input();
         if self.probing.is_some() && !initialising {
             let [before, after] = Probing::requests(self.trace.len() - 1, &names.of(envelope.to));
             for line in [before, line, after] {

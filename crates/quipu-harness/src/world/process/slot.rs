@@ -166,7 +166,7 @@ pub(crate) struct Exit {
 }
 
 impl fmt::Display for Exit {
-    /// Writes the exit status, the lifetime, and the last lines on stderr.
+    /// Writes the exit status, the lifetime, and the lines on stderr since the last message.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.status {
             Some(status) => status.fmt(f)?,
@@ -174,7 +174,7 @@ impl fmt::Display for Exit {
         }
         write!(f, " after {:.1} s", self.uptime.as_secs_f64())?;
 
-        let lines = self.tail.lines();
+        let lines = self.tail.lines_since_input();
         if lines.is_empty() {
             return f.write_str("; nothing on stderr");
         }

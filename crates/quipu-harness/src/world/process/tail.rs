@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use quipu_node::Time;
 
+use super::noise::cleaned;
+
 /// Maximum number of lines returned.
 const MAX_SHOWN_LINES: usize = 20;
 
@@ -51,6 +53,8 @@ struct State {
     lines: VecDeque<Line>,
     /// The number of lines since the last call of [`Tail::take_new`].
     new: usize,
+    /// The number of lines since the last call of [`Tail::on_input`].
+    since_input: usize,
     last_write: Option<Time>,
     closed: bool,
 }
@@ -82,8 +86,24 @@ impl Tail {
         excerpt(&state.lines.range(first..).collect::<Vec<_>>())
     }
 
-    /// Appends a line that was written at `now`. Drops the oldest line if the tail is full.
+    /// Like [`Tail::lines`], but only those since the last input, if there are any.
+    pub(crate) fn lines_since_input(&self) -> Vec<String> {
+        let all = self.lines();
+        let state = self.lock();
+        let first = state.lines.len().saturating_sub(state.since_input);
+        let recent = excerpt(&state.lines.range(first..).collect::<Vec<_>>());
+        if recent.is_empty() { all } else { recent }
+    }
+
+    /// Notes that the process gets a message.
+    pub(crate) fn on_input(&self) {
+        self.lock().since_input = 0;
+    }
+
+    /// Appends a line that was written at `now`, unless it is [noise](super::noise). Drops the oldest line if the tail
+    /// is full.
     pub(crate) fn push(&self, line: &str, now: Time) {
+        let Some(line) = cleaned(line) else { return };
         let mut state = self.lock();
         if state.lines.len() == MAX_KEPT_LINES {
             state.lines.pop_front();
@@ -94,6 +114,7 @@ impl Tail {
             .is_none_or(|last_write| now.since(last_write) >= PAUSE);
         state.last_write = Some(now);
         state.new += 1;
+        state.since_input += 1;
         state.lines.push_back(Line {
             text: line.chars().take(MAX_LINE_CHARS).collect(),
             is_after_pause,

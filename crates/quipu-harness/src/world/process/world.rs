@@ -554,8 +554,8 @@ impl World for ProcessWorld {
         !self.initialising.is_empty()
     }
 
-    fn exited_count(&self) -> usize {
-        self.nodes.iter().filter(|node| node.has_exited()).count()
+    fn has_exited_node(&self) -> bool {
+        self.nodes.iter().any(NodeSlot::has_exited)
     }
 
     fn has_ignored_node(&self) -> bool {

@@ -86,7 +86,10 @@ pub struct Output {
 /// The reason why a node takes no further step.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Stopped {
-    /// The node has exited, or has broken the protocol. The text is a clause about the node, such as `exits: ...`.
+    /// The node's process has ended. The text is a clause about the node, such as `exits without any output`.
+    #[error("{0}")]
+    Exited(String),
+    /// The node has broken the protocol. The text is a clause about the node.
     #[error("{0}")]
     Crashed(String),
     /// The node cannot be started or simulated, so nothing can be said about it.

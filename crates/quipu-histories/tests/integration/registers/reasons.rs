@@ -59,7 +59,7 @@ fn a_register_that_is_absent_after_a_write() {
     let lines = [(0, 1, Write(3)), (2, 3, Action::Read(None))];
     assert_eq!(
         explanation(&lines),
-        "read nothing began after write 3 had ended, and nothing removed the key afterwards"
+        "a read found no key, although it began after write 3 had ended, and nothing removed the key afterwards"
     );
     let lines = [(0, 2, Write(3)), (1, 3, Action::Read(None))];
     assert_eq!(verdict(&history(&lines)), Verdict::Linearizable);

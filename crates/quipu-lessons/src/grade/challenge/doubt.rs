@@ -57,15 +57,12 @@ pub(super) fn check_counterexample<R: Runner>(
             break;
         }
         if !is_served(&run, &checked) && !is_overloaded(&checked) {
-            let was_deferred = std::mem::take(&mut found.is_deferred);
-            return Ok(if was_deferred {
-                run.mistakes
-            } else {
-                Vec::new()
-            });
+            found.is_deferred = false;
+            let is_crash = found.counterexample.is_crash();
+            return Ok(if is_crash { run.mistakes } else { Vec::new() });
         }
     }
-    Err(if found.counterexample.is_crash {
+    Err(if found.counterexample.is_crash() {
         Trouble::Crash
     } else {
         Trouble::Unserved

@@ -1,12 +1,13 @@
 //! The grader of the Gossip Glomers challenges. It decides what runs, on which clock, and what the results mean. A
 //! [`Runner`] executes the runs, so nothing here prints or writes a file.
 //!
-//! A challenge has up to four parts:
+//! A challenge has up to five parts:
 //!
 //! 1. The search of short executions, which fails soonest and explains best. It needs virtual time.
 //! 2. Short runs with one placed fault each, unless a complete search has tried those faults.
 //! 3. The *official* runs, with the options of the challenge's own Maelstrom test. They give Maelstrom's verdict.
 //! 4. *Extra* runs, which provoke a bug that the official ones find only by luck.
+//! 5. *Seeded* runs: short versions of the official run with other seeds. They need virtual time too.
 //!
 //! With [`Clocks::Both`], only the official run uses real time, where data races show. It mostly waits, so it begins at
 //! once, and the other parts run meanwhile (`concurrent`). The user has not asked for a simulation then, so it must not
@@ -21,9 +22,9 @@ mod tests;
 use std::sync::Arc;
 use std::thread::{self, Scope};
 
-use quipu_harness::check::Checked;
+use quipu_harness::check::{Checked, Validity};
 use quipu_harness::history::{Challenge, Options, RepeatedRun, Run};
-use quipu_harness::model_check::Spec;
+use quipu_harness::model_check::{Breakdown, Spec};
 use quipu_harness::run::placement::FaultSearch;
 use quipu_harness::run::reliance::Reliance;
 
@@ -31,6 +32,10 @@ use super::Searched;
 use concurrent::ConcurrentRun;
 pub use concurrent::RunSignals;
 pub use result::{Attempt, Classified, Executed, Grade, Outcome, Placement, Tally};
+
+/// The number of messages after which no further seeded run begins. It is a count, so that the verdict does not depend on
+/// the machine. A counter that polls often would otherwise outlast the official run.
+const MAX_SEEDED_MESSAGES: u64 = 40_000;
 
 /// Executes the node under test. With [`Clocks::Both`], two threads call it at once, and real time must have priority.
 pub trait Runner: Sized + Sync {
@@ -110,6 +115,8 @@ pub enum Part {
     Long(usize),
     /// A short run with a placed fault.
     PlacedFault,
+    /// A short version of the official run, with another seed.
+    Seeded,
     /// A run that shows what a counter relies on.
     Reliance,
 }
@@ -119,6 +126,8 @@ pub enum Part {
 pub struct Job {
     /// Its purpose.
     pub part: Part,
+    /// The seed of its attempt. Only a seeded run has another one in its options.
+    pub seed: u64,
     /// Its options.
     pub options: Options,
     /// Its clock.
@@ -260,7 +269,7 @@ impl<R: Runner> Grader<'_, '_, R> {
         self.search(&mut grade)?;
 
         let is_decided = grade.counterexample().is_some_and(|found| {
-            let hangs = found.counterexample.hangs && self.plan.is_program;
+            let hangs = found.counterexample.breakdown == Breakdown::Hang && self.plan.is_program;
             !found.is_deferred && (self.plan.stops_early || hangs)
         });
         if is_decided || grade.attempt.error.is_some() || self.runner.is_interrupted() {
@@ -384,6 +393,7 @@ impl<R: Runner> Grader<'_, '_, R> {
         if !places_first {
             self.place_faults(round, &mut attempt);
         }
+        self.run_seeded(round, &mut attempt);
 
         if has_both_clocks {
             self.check_simulated_runs(round, &mut attempt)?;
@@ -473,6 +483,7 @@ impl<R: Runner> Grader<'_, '_, R> {
         let is_last = index + 1 == self.plan.runs.len();
         Job {
             part: Part::Long(index),
+            seed: round.seed,
             options: Options {
                 seed: round.seed,
                 replaces_search: is_extra_counter && clock == Clock::Real,
@@ -540,6 +551,48 @@ impl<R: Runner> Grader<'_, '_, R> {
         }
     }
 
+    /// Executes the seeded runs, if the first attempt has passed so far. They are too short to judge how many requests
+    /// succeed, so only a wrong result or an exit counts.
+    fn run_seeded(&self, round: Round, attempt: &mut Attempt<R>) {
+        let official = &self.plan.runs[0];
+        let is_wanted = round.seed == official.seed
+            && round.search == SearchOutcome::NoFailure
+            && self.clocks.others() == Clock::Virtual;
+        if !is_wanted {
+            return;
+        }
+
+        let mut messages = 0;
+        for options in official.seeded_runs() {
+            if messages >= MAX_SEEDED_MESSAGES || attempt.outcome() != Outcome::Passed {
+                return;
+            }
+            let job = Job {
+                part: Part::Seeded,
+                seed: round.seed,
+                options,
+                clock: Clock::Virtual,
+                checks_determinism: false,
+                is_kept: round.is_kept,
+                signals: None,
+            };
+
+            match Executed::by(self.runner, job) {
+                Ok(it)
+                    if it.checked.workload().validity == Validity::Invalid
+                        || it.outcome() > Outcome::Failed =>
+                {
+                    attempt.runs.push(it);
+                }
+                Ok(passed) => {
+                    messages += passed.run.network.all.send_count;
+                    attempt.seeded_runs += 1;
+                }
+                Err(error) => attempt.error = Some((Clock::Virtual, error)),
+            }
+        }
+    }
+
     /// True if the node is a counter whose class is worth determining.
     fn has_class(&self, outcome: Outcome) -> bool {
         self.plan.runs[0].challenge == Some(Challenge::Counter)
@@ -569,6 +622,7 @@ impl<R: Runner> Grader<'_, '_, R> {
     ) -> Result<(Run, Checked), R::Error> {
         let job = Job {
             part,
+            seed: options.seed,
             options: options.clone(),
             clock: self.clocks.others(),
             checks_determinism: false,

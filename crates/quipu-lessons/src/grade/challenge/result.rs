@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use quipu_harness::check::{Checked, Goal, Validity};
 use quipu_harness::history::{Mistake, MistakeKind, Run};
+use quipu_harness::model_check::Breakdown;
 use quipu_harness::run::placement::Promise;
 use quipu_harness::run::reliance::Reliance;
 
-use super::{Clock, Clocks, Job, Runner};
+use super::{Clock, Clocks, Job, Part, Runner};
 use crate::grade::{Found, Searched};
 
 /// The verdict on a run or on a challenge, from best to worst.
@@ -78,8 +79,10 @@ impl<R: Runner> Grade<R> {
     /// The verdict.
     pub fn outcome(&self) -> Outcome {
         let of_search = self.counterexample().map_or(Outcome::Passed, |found| {
-            Outcome::of(&found.counterexample.run, &found.counterexample.checked)
-                .max(Outcome::Failed)
+            match found.counterexample.breakdown {
+                Breakdown::Exit => Outcome::Crashed,
+                _ => Outcome::Failed,
+            }
         });
         match self.attempt.outcome().max(of_search) {
             _ if has_exit(&self.mistakes) => Outcome::Crashed,
@@ -112,10 +115,12 @@ impl<R: Runner> Grade<R> {
 pub struct Attempt<R: Runner> {
     /// The seed.
     pub seed: u64,
-    /// The long runs in the order of the plan, and then a run with a placed fault if it has failed.
+    /// The long runs in the order of the plan, and then a short run if it has failed.
     pub runs: Vec<Executed<R>>,
     /// The faults that were placed in short runs.
     pub placement: Option<Placement>,
+    /// The number of seeded runs that have passed.
+    pub seeded_runs: usize,
     /// The error that ended the attempt, and the clock on which it occurred.
     pub error: Option<(Clock, R::Error)>,
 }
@@ -126,6 +131,7 @@ impl<R: Runner> Attempt<R> {
             seed,
             runs: Vec::new(),
             placement: None,
+            seeded_runs: 0,
             error: None,
         }
     }
@@ -144,7 +150,7 @@ impl<R: Runner> Attempt<R> {
         let official = self
             .runs
             .iter()
-            .filter(|it| it.job.options.extra_run.is_none());
+            .filter(|it| it.job.part != Part::Seeded && it.job.options.extra_run.is_none());
         official.map(|it| it.checked.maelstrom).max()
     }
 

@@ -150,7 +150,7 @@ impl Runner for Program {
         let mut searched =
             crate::grade::search(&launcher, name, spec, Limits::QUICK, &watch).map_err(drop)?;
         if let Some(found) = searched.found.as_mut().filter(|_| name == EXITING) {
-            found.counterexample.is_crash = true;
+            found.counterexample.breakdown = Breakdown::Protocol;
             found.is_deferred = true;
         }
         Ok(Some(searched))

@@ -4,12 +4,13 @@ use std::path::Path;
 
 use quipu_harness::check::{Checked, FindingName, Goal, Validity};
 use quipu_harness::history::{Challenge, Options, Run};
+use quipu_harness::report::catalog::SEARCH;
 use quipu_harness::report::results;
 use quipu_harness::run::reliance::Reliance;
 use quipu_lessons::grade::challenge::{Clock, Clocks, Grade, Outcome, Part, Tally};
 use serde_json::{Value as Json, json};
 
-use super::session::{SEARCH, SLOW_STORE, Session, replay_command};
+use super::session::{SLOW_STORE, Session, replay_command};
 use super::text::reliance_sentence;
 use crate::commands::search::program::describe;
 use crate::exit::Status;
@@ -40,6 +41,7 @@ pub(super) fn report(session: &Session<'_>, grade: &Grade<Session<'_>>) -> Json 
 
     if session.challenge == Challenge::Counter {
         let classified = grade.reliance.as_ref().ok().and_then(Option::as_ref);
+        report["seeded-runs"] = json!(attempt.seeded_runs);
         report["relies_on"] = json!(classified.and_then(|it| it.reliance).map(Reliance::name));
         report["relies_on_run"] = classified.map_or(Json::Null, |classified| {
             let directory = classified.shown_by.files.dir.path();

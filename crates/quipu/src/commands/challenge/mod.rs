@@ -1,15 +1,17 @@
 //! `quipu challenge`: runs a challenge of Gossip Glomers with its official options, and checks its goals.
 //!
-//! [`quipu_lessons::grade::challenge`] decides the verdict. `session` executes its runs, and `text` and `json` show it.
+//! [`quipu_lessons::grade::challenge`] decides the verdict. `session` executes its runs, and `brief`, `text` and `json`
+//! show it.
 
+mod brief;
 mod json;
+mod maelstrom;
 mod priority;
 mod progress;
 mod session;
 mod shrink;
 mod text;
 
-use std::io::{IsTerminal, stdout};
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
@@ -43,8 +45,8 @@ const DEFAULT_SEED: u64 = 1;
 /// faults at each message in turn.
 ///
 /// Challenge 4 runs its official test in real time, where data races show. Meanwhile, in virtual time, it searches short
-/// executions as `quipu search` does, restarts the nodes, and provokes overlapping requests and stale reads. A program
-/// that cannot be simulated is tested in real time only.
+/// executions as `quipu search` does, restarts the nodes, provokes overlapping requests and stale reads, and repeats
+/// short versions of the official test with other seeds. A program that cannot be simulated is tested in real time only.
 ///
 /// Without --bin, it runs the project in the current directory, or else Quipu's own solution. Without a number, it lists
 /// the challenges with their last results.
@@ -84,7 +86,7 @@ pub struct ChallengeCommand {
     out: Option<PathBuf>,
     /// Print every run, and go on after a short failure
     ///
-    /// On a terminal, only runs that fail are printed otherwise. A short execution in which your program fails ends the
+    /// Otherwise the verdict fits one screen, with the story of one failure. A short execution in which your program fails ends the
     /// challenge, unless --verbose, --json or --seeds is given.
     #[arg(long, short, requires = "challenge")]
     verbose: bool,
@@ -131,9 +133,9 @@ fn shorten_help(flag: Arg) -> Arg {
 /// The form of the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Output {
-    /// For a terminal: the parts that have failed, or else an overview.
+    /// One screen.
     Brief,
-    /// For a pipe, and with `--verbose`: all parts.
+    /// All parts, with `--verbose`.
     Full,
     Json,
 }
@@ -275,28 +277,24 @@ impl ChallengeCommand {
         }
 
         let text = Text { session, grade };
-        if session.output != Output::Json {
+        if session.output == Output::Full {
             text.print_parts();
         }
-        if let Some(error) = error {
-            text.print_story();
-            return Err(error.clone());
-        }
-        if session.output == Output::Json {
-            print_line(format!("{report:#}"));
-            return Ok(status);
-        }
-
-        text.print_summary();
-        text.print_story();
-        let is_refusal = matches!(status, Status::Failed | Status::Crashed);
-        if is_refusal {
-            if session.output == Output::Brief {
-                print_line("");
+        match (session.output, error) {
+            (Output::Brief, Some(error)) => {
+                text.print_story();
+                return Err(error.clone());
             }
-            text.print_lesson();
+            (_, Some(error)) => return Err(error.clone()),
+            (Output::Json, None) => {
+                print_line(format!("{report:#}"));
+                return Ok(status);
+            }
+            (Output::Brief, None) => text.print_brief(),
+            (Output::Full, None) => text.print_summary(),
         }
 
+        let is_refusal = matches!(status, Status::Failed | Status::Crashed);
         match (session.output, status) {
             // `quipu check` has its own verdict and next step.
             (Output::Brief, Status::Passed | Status::Failed) if is_inside_check() => {}
@@ -330,6 +328,11 @@ impl ChallengeCommand {
     fn step_after_refusal(&self, session: &Session<'_>, seed: u64) -> String {
         let challenge = session.challenge;
         match self.program.bin.as_deref().map(Project::named_by) {
+            None if challenge == Challenge::Counter => format!(
+                "Next, run the fix: `{} challenge {challenge} --node {}`",
+                program_name(),
+                BuiltIn::Versioned.name()
+            ),
             None => format!(
                 "Next, run Quipu's solution: `{} challenge {challenge} --node {}`",
                 program_name(),
@@ -400,7 +403,7 @@ impl ChallengeCommand {
     fn output(&self) -> Output {
         if self.json {
             Output::Json
-        } else if self.verbose || !stdout().is_terminal() {
+        } else if self.verbose {
             Output::Full
         } else {
             Output::Brief

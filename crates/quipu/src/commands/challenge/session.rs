@@ -1,6 +1,7 @@
 //! Executes the runs that the grader asks for, and writes their files.
 
 use std::fs;
+use std::io::{IsTerminal, stderr};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -8,6 +9,7 @@ use std::sync::OnceLock;
 use quipu_harness::check::Checked;
 use quipu_harness::history::{self, Challenge, ExtraRun, Options, RepeatedRun, Run};
 use quipu_harness::model_check::{Limits, Spec};
+use quipu_harness::report::catalog::{Catalog, PLACED_FAULT, SEARCH, SEEDED_RUN};
 use quipu_harness::report::store::RunDirectory;
 use quipu_harness::run::program::TempDir;
 use quipu_harness::run::saved::SavedRun;
@@ -28,14 +30,8 @@ use crate::scratch;
 use crate::terminal::{StepProgress, eprint_line, eprint_text};
 use crate::test_flags::shell_command;
 
-/// The subdirectory of a counterexample.
-pub(super) const SEARCH: &str = "search";
-
 /// The subdirectory of an execution that is wrong only on a slow store.
 pub(super) const SLOW_STORE: &str = "slow-store";
-
-/// The subdirectory of a short run with a placed fault.
-const PLACED_FAULT: &str = "placed-fault";
 
 /// One invocation of `quipu challenge`.
 pub(super) struct Session<'a> {
@@ -79,7 +75,7 @@ impl Runner for Session<'_> {
         // A terminal has a progress line instead.
         if matches!(job.part, Part::Long(_))
             && job.clock == Clock::Real
-            && self.output != Output::Brief
+            && (self.output != Output::Brief || !stderr().is_terminal())
         {
             eprint_line(format!(
                 "in real time: {}",
@@ -88,14 +84,15 @@ impl Runner for Session<'_> {
         }
 
         if job.is_kept {
-            self.reserve_directory(options.seed)?;
+            self.reserve_directory(job.seed)?;
         }
         let scratch = (!job.is_kept).then(scratch::create).transpose()?;
         let directory = match (&scratch, job.part) {
             (Some(scratch), _) => scratch.path().to_owned(),
-            (None, Part::Long(index)) => self.run_directory(options.seed, index),
-            (None, Part::PlacedFault) => self.directory(options.seed).join(PLACED_FAULT),
-            (None, Part::Reliance) => self.directory(options.seed).join("relies-on"),
+            (None, Part::Long(index)) => self.run_directory(job.seed, index),
+            (None, Part::PlacedFault) => self.directory(job.seed).join(PLACED_FAULT),
+            (None, Part::Seeded) => self.directory(job.seed).join(SEEDED_RUN),
+            (None, Part::Reliance) => self.directory(job.seed).join("relies-on"),
         };
         let repeat = if job.checks_determinism {
             Repeat::Twice
@@ -111,7 +108,7 @@ impl Runner for Session<'_> {
             dir,
         } = match job.clock {
             Clock::Virtual => self.simulate(|| {
-                let command = self.command(options.seed);
+                let command = self.command(job.seed);
                 self.simulated
                     .run_as(command, options, Some(&directory), repeat)
             })?,
@@ -267,18 +264,29 @@ impl Session<'_> {
         if let Ok(Some(classified)) = &grade.reliance {
             report(&classified.shown_by).write()?;
         }
-        Ok(())
+
+        // The list of runs shows a failure in a subdirectory in place of the official run.
+        match Catalog::of(&self.directory(grade.attempt.seed)) {
+            Some(catalog) if self.directory(grade.attempt.seed).exists() => {
+                catalog.write_page().map_err(Exit::crash)
+            }
+            _ => Ok(()),
+        }
     }
 
     fn write_attempt(&self, attempt: &Attempt<Self>) -> Result<(), Exit> {
         // A short run that has passed, or the failure of an earlier attempt, would mislead.
-        let has_short_failure = attempt
-            .runs
-            .iter()
-            .any(|it| it.job.part == Part::PlacedFault);
-        let needs_logs = has_short_failure || attempt.error.is_some();
-        let placed_fault = (!needs_logs).then_some(PLACED_FAULT);
-        for name in [SEARCH, SLOW_STORE].into_iter().chain(placed_fault) {
+        let is_needed =
+            |part| attempt.error.is_some() || attempt.runs.iter().any(|it| it.job.part == part);
+        let short_runs = [
+            (Part::PlacedFault, PLACED_FAULT),
+            (Part::Seeded, SEEDED_RUN),
+        ];
+        let unneeded = short_runs.into_iter().filter(|(part, _)| !is_needed(*part));
+        for name in [SEARCH, SLOW_STORE]
+            .into_iter()
+            .chain(unneeded.map(|(_, name)| name))
+        {
             let outdated = self.directory(attempt.seed).join(name);
             if outdated.join("node-logs").is_dir() {
                 let _ = fs::remove_dir_all(outdated);
@@ -314,7 +322,8 @@ impl Session<'_> {
         report.write()?;
         dir.write_story(&failure.lines()).map_err(Exit::crash)?;
         // This page leaves out the messages that explain nothing.
-        dir.write("index.html", &failure.page).map_err(Exit::crash)
+        let page = failure.page_with_command(&labels.command);
+        dir.write("index.html", &page).map_err(Exit::crash)
     }
 
     /// Marks a new [`Self::directory`] as that of a run. The first official run would refuse it otherwise, once a quicker
@@ -322,7 +331,11 @@ impl Session<'_> {
     fn reserve_directory(&self, seed: u64) -> Result<(), Exit> {
         let directory = self.directory(seed);
         let mut entries = fs::read_dir(&directory).into_iter().flatten().flatten();
-        let is_new = entries.all(|it| it.file_name() == SEARCH || it.file_name() == PLACED_FAULT);
+        let is_new = entries.all(|it| {
+            [SEARCH, PLACED_FAULT, SEEDED_RUN]
+                .iter()
+                .any(|name| it.file_name() == *name)
+        });
         if is_new && directory == self.run_directory(seed, 0) {
             RunDirectory::claim(&directory).map_err(Exit::usage)?;
         }

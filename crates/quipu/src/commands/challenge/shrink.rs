@@ -1,4 +1,4 @@
-//! Shrinks a failed official run in virtual time, after its summary has been printed.
+//! Shrinks a failed official run in virtual time.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use quipu_harness::text::counted;
 
 use super::session::replay_command;
 use crate::commands::report::{RunReport, create_run_dir};
-use crate::commands::test::{NodeUnderTest, Repeat};
+use crate::commands::test::{CompletedTest, NodeUnderTest, Repeat};
 use crate::exit::Exit;
 use crate::interrupt;
 use crate::terminal::{Paint, print_field, print_line, print_text};
@@ -20,13 +20,27 @@ use crate::test_flags::shell_command;
 /// The number of operations up to which a run is worth reading.
 const MAX_OPERATIONS: usize = 20;
 
-/// Prints a short run that fails like `tested`, if one is found, and saves it in `directory`. An error is only a
-/// warning, because the verdict stands.
+/// Finds a short run that fails like `tested`, and saves it in `directory`. An error is only a warning, because the
+/// verdict stands.
+pub(super) fn shortest(
+    subject: NodeUnderTest<'_>,
+    tested: RunReport<'_>,
+    directory: &Path,
+) -> Option<(Options, CompletedTest)> {
+    let saved = save(subject, shrink(subject, tested)?, directory);
+    let saved = saved.map_err(|error| error.warn("cannot show a shorter run"));
+    saved
+        .ok()
+        .filter(|(_, it)| it.checked.verdict == Validity::Invalid)
+}
+
+/// Prints all steps of the [`shortest`] run, if there is one.
 pub(super) fn print_shortest(subject: NodeUnderTest<'_>, tested: RunReport<'_>, directory: &Path) {
-    if let Some(shortest) = shrink(subject, tested)
-        && let Err(error) = print(subject, shortest, directory)
-    {
-        error.warn("cannot show a shorter run");
+    if let Some((options, shortest)) = shortest(subject, tested, directory) {
+        let operations = counted(shortest.run.history.len(), "operation");
+        let heading = format!("The same kind of failure in {operations}");
+        print_line(format!("\n{}", Paint::of_stdout().bold(&heading)));
+        print_story(shortest.report(&options));
     }
 }
 
@@ -73,7 +87,11 @@ fn shrink(subject: NodeUnderTest<'_>, tested: RunReport<'_>) -> Option<ScriptedR
     (shortest.script.operations.len() <= MAX_OPERATIONS).then_some(shortest)
 }
 
-fn print(subject: NodeUnderTest<'_>, shortest: ScriptedRun, directory: &Path) -> Result<(), Exit> {
+fn save(
+    subject: NodeUnderTest<'_>,
+    shortest: ScriptedRun,
+    directory: &Path,
+) -> Result<(Options, CompletedTest), Exit> {
     let ScriptedRun {
         options,
         script,
@@ -93,11 +111,5 @@ fn print(subject: NodeUnderTest<'_>, shortest: ScriptedRun, directory: &Path) ->
         interrupt::break_if_requested,
     )?;
     tested.report(&options).write()?;
-    if tested.checked.verdict == Validity::Invalid {
-        let operations = counted(tested.run.history.len(), "operation");
-        let heading = format!("The same kind of failure in {operations}");
-        print_line(format!("\n{}", Paint::of_stdout().bold(&heading)));
-        print_story(tested.report(&options));
-    }
-    Ok(())
+    Ok((options, tested))
 }

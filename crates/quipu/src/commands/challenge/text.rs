@@ -1,21 +1,26 @@
-//! Prints the grade of a challenge for people.
+//! Prints the grade of a challenge with all details, for `--verbose`. `brief` shares some of its parts.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use quipu_harness::check::{FindingName, GoalName, ReadCheckName, Validity};
-use quipu_harness::history::ExtraRun;
-use quipu_harness::report::summary::{self, LESSON_LABEL};
+use quipu_harness::check::{Checked, FindingName, GoalName, Validity};
+use quipu_harness::history::{ExtraRun, Plan};
+use quipu_harness::report::MessagesSpent;
+use quipu_harness::report::catalog::SEARCH;
+use quipu_harness::report::summary::LESSON_LABEL;
 use quipu_harness::run::placement::Promise;
 use quipu_harness::run::reliance::Reliance;
+use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::text::counted;
 use quipu_lessons::grade::challenge::{
     Classified, Executed, Grade, Outcome, Part, Placement, Tally,
 };
 
-use super::session::{SEARCH, SLOW_STORE, Session, replay_command, report};
-use super::{Output, shrink};
+use super::brief::{print_page, print_unmet};
+use super::session::{SLOW_STORE, Session, replay_command, report};
+use super::shrink;
+use crate::node_flags::NodeFlags;
 use crate::terminal::{Paint, print_field, print_line, print_text};
 use crate::test_flags::program_name;
 
@@ -29,27 +34,26 @@ pub(super) struct Text<'a> {
 }
 
 impl<'a> Text<'a> {
-    /// Prints a section for each part of the challenge. Brief output has only the runs that have not passed, and none
-    /// if there is a counterexample.
+    /// Prints a section for each part of the challenge.
     pub(super) fn print_parts(&self) {
         let grade = self.grade;
-        if !self.is_brief() {
-            self.print_search();
-        } else if grade.counterexample().is_some() {
-            return;
-        }
+        self.print_search();
 
-        // A counterexample is shorter than any shrunk run. Brief output has its story at the end.
-        let mut should_shrink = grade.counterexample().is_none() && !self.is_brief();
+        // A counterexample is shorter than any shrunk run.
+        let mut should_shrink = grade.counterexample().is_none();
         for executed in &grade.attempt.runs {
-            let Part::Long(index) = executed.job.part else {
-                continue;
-            };
-            if !self.is_brief() || executed.outcome() != Outcome::Passed {
-                self.print_run(index, executed);
+            match executed.job.part {
+                Part::Long(index) => self.print_run(index, executed),
+                Part::Seeded => {
+                    self.print_heading("in a short run with another seed");
+                    print_line("");
+                    report(executed).print_with_goals();
+                }
+                Part::PlacedFault | Part::Reliance => continue,
             }
-            if should_shrink {
-                self.print_shrunk(executed);
+            if should_shrink && executed.outcome() == Outcome::Failed {
+                let directory = self.subdirectory("shrunk");
+                shrink::print_shortest(self.session.simulated, report(executed), &directory);
             }
             should_shrink &= !executed.has_wrong_history();
         }
@@ -59,41 +63,9 @@ impl<'a> Text<'a> {
         }
     }
 
-    /// Ends brief output with the story of the failure, so that it stays on the screen.
-    pub(super) fn print_story(&self) {
-        if !self.is_brief() {
-            return;
-        }
-        if self.grade.counterexample().is_some() {
-            print_line("");
-            return self.print_counterexample();
-        }
-        let Some(failed) = self.failed_run() else {
-            return;
-        };
-
-        let mut lines = summary::explanation(&failed.job.options, &failed.run, &failed.checked);
-        lines.retain(|line| !line.starts_with(LESSON_LABEL));
-        if !lines.is_empty() {
-            print_line("");
-        }
-        lines.into_iter().for_each(print_text);
-
-        if failed.job.part == Part::PlacedFault {
-            print_line("");
-            print_placed_fault(failed);
-        } else {
-            self.print_shrunk(failed);
-        }
-    }
-
     /// Names the lesson about the cause of a refusal, or else the challenge's own page of the course.
     pub(super) fn print_lesson(&self) {
-        let checked = match self.grade.counterexample() {
-            Some(found) => Some(&found.counterexample.checked),
-            None => self.failed_run().map(|failed| &failed.checked),
-        };
-        let cause = checked.and_then(|checked| checked.causes.first());
+        let cause = self.checks_of_failure().and_then(|it| it.causes.first());
         let topic = cause.map(|cause| cause.lesson).filter(|it| !it.is_empty());
 
         let topic = topic.map_or_else(
@@ -106,11 +78,13 @@ impl<'a> Text<'a> {
     /// Prints the lines that lead to the verdict.
     pub(super) fn print_summary(&self) {
         let grade = self.grade;
-        let is_overview = self.is_brief() && grade.outcome() == Outcome::Passed;
-        if is_overview {
-            self.print_overview();
-        } else {
-            print_line("");
+        print_line("");
+        if grade.attempt.seeded_runs > 0 {
+            let runs = counted(grade.attempt.seeded_runs, "short run");
+            print_field(
+                "seeded runs",
+                format!("{runs} with other seeds had the right sums"),
+            );
         }
         if let Some(tally) = &grade.tally {
             self.print_tally(tally);
@@ -118,33 +92,29 @@ impl<'a> Text<'a> {
         self.print_maelstrom();
 
         if grade.outcome() != Outcome::Interrupted {
-            for goal in grade.unmet_goals() {
-                let is_missed = goal.validity == Some(Validity::Invalid);
-                print_field(
-                    if is_missed { "not met" } else { "not checked" },
-                    goal.quoted(),
-                );
-            }
+            grade.unmet_goals().into_iter().for_each(print_unmet);
         }
         match &grade.reliance {
-            Ok(Some(classified)) => self.print_class(classified),
+            Ok(Some(class)) => print_reliance(
+                class.reliance.map_or("unknown", Reliance::name),
+                &reliance_sentence(class),
+                class.shown_by.files.dir.path(),
+            ),
             Ok(None) => {}
             Err(error) => error.clone().warn("cannot tell what the counter relies on"),
         }
         if let Some(found) = grade.slow_store() {
-            let directory = self.session.directory(grade.attempt.seed).join(SLOW_STORE);
-            self.print_reliance("timely-answers", &found.slow_store_sentence(), &directory);
+            let directory = self.subdirectory(SLOW_STORE);
+            print_reliance("timely-answers", &found.slow_store_sentence(), &directory);
         }
 
-        // The summary of a run names its page. The overview and a counterexample have no summary.
-        let directory = match grade.attempt.runs.first() {
-            _ if grade.counterexample().is_some() => {
-                self.session.directory(grade.attempt.seed).join(SEARCH)
-            }
-            Some(first) if is_overview => first.files.dir.path().to_owned(),
-            _ => return,
-        };
-        print_field("page", directory.join("index.html").display());
+        // The summary of a run names its page. A counterexample has no summary.
+        if grade.counterexample().is_some() {
+            print_page(&self.subdirectory(SEARCH));
+        }
+        if matches!(grade.outcome(), Outcome::Failed | Outcome::Crashed) {
+            self.print_lesson();
+        }
     }
 
     pub(super) fn print_verdict(&self) {
@@ -184,48 +154,62 @@ impl<'a> Text<'a> {
     }
 
     fn print_counterexample(&self) {
-        let Some(found) = self.grade.counterexample() else {
-            return;
-        };
-        let story = found.failure.lines();
-        story.iter().for_each(print_text);
+        if let Some(found) = self.grade.counterexample() {
+            let story = found.failure.lines();
+            story
+                .iter()
+                .chain(&self.real_time_lines(&story))
+                .for_each(print_text);
+        }
+    }
 
+    /// The mistakes that the requests of a counterexample with this story cause in real time.
+    pub(super) fn real_time_lines(&self, story: &[String]) -> Vec<String> {
         // All nodes run the same program, so one mistake of each kind is enough.
         let mut kinds = BTreeSet::new();
-        for mistake in self
+        let mistakes = self
             .grade
             .mistakes
             .iter()
-            .filter(|it| kinds.insert(it.kind))
-        {
+            .filter(|it| kinds.insert(it.kind));
+        let lines = mistakes.map(|mistake| {
             // An exit ends with the node's last line on stderr, which the story usually has too.
             let mut text = mistake.to_string();
             let last_line = text.lines().last().unwrap_or_default().trim();
             if story.iter().any(|line| line.contains(last_line)) {
                 text = format!("{} {} there too", mistake.node, mistake.kind.description());
             }
-            print_field("in real time", text);
-        }
+            format!("in real time {text}")
+        });
+        lines.collect()
     }
 
-    fn print_shrunk(&self, executed: &Executed<Session<'_>>) {
-        if executed.outcome() == Outcome::Failed {
-            let directory = self
-                .session
-                .directory(self.grade.attempt.seed)
-                .join("shrunk");
-            shrink::print_shortest(self.session.simulated, report(executed), &directory);
-        }
-    }
-
-    /// Prints the summary of a run with its goals. Brief output leaves its explanation to [`Self::print_story`].
-    fn print_report(&self, executed: &Executed<Session<'_>>) {
-        let summarize = if self.is_brief() {
-            summary::results
-        } else {
-            summary::lines
+    /// Shows where the messages of a run went, beside those of Quipu's solution. Empty unless their number is a goal.
+    pub(super) fn messages_spent(&self, executed: &Executed<Session<'_>>) -> Vec<String> {
+        let options = &executed.job.options;
+        let mut goals = executed.checked.goals.iter();
+        let is_goal = goals.any(|goal| goal.name == GoalName::MessagesPerOperation);
+        let Some(spent) = is_goal
+            .then(|| MessagesSpent::of(options, &executed.run))
+            .flatten()
+        else {
+            return Vec::new();
         };
-        report(executed).print_with_goals(summarize);
+
+        let solution = NodeFlags::default().with_node(self.session.challenge.solution());
+        let make = solution.constructor(options.workload);
+        let is_other = self.session.label() != solution.label(options.workload);
+        let simulated = is_other.then(|| {
+            simulate(
+                options,
+                &Plan::Random,
+                world_seed(options.seed),
+                &make,
+                true,
+            )
+        });
+        let beside = simulated.and_then(|it| MessagesSpent::of(options, &it.ok()?.0));
+        spent.lines(beside.as_ref())
     }
 
     fn print_run(&self, index: usize, executed: &Executed<Session<'_>>) {
@@ -241,15 +225,17 @@ impl<'a> Text<'a> {
             print_text(text);
         }
         print_line("");
-        self.print_report(executed);
+        report(executed).print_with_goals();
+
+        let spent = self.messages_spent(executed);
+        if !spent.is_empty() {
+            print_line(format!("\n{}", spent.join("\n")));
+        }
     }
 
     fn print_placement(&self, placement: &Placement) {
         let mut runs = self.grade.attempt.runs.iter();
         let failed = runs.find(|it| it.job.part == Part::PlacedFault);
-        if self.is_brief() && failed.is_none() {
-            return;
-        }
 
         let describe = |promise: &Promise| match promise {
             Promise::Kills => "A node is killed after each of its messages in turn.",
@@ -263,49 +249,12 @@ impl<'a> Text<'a> {
         let Some(failed) = failed else {
             return print_field("searched", describe_success(placement));
         };
-        if !self.is_brief() {
-            print_placed_fault(failed);
-            print_line("");
-        }
-        self.print_report(failed);
+        print_placed_fault(failed);
+        print_line("");
+        report(failed).print_with_goals();
     }
 
-    /// Summarizes the parts of a challenge that has passed, in place of their own sections.
-    fn print_overview(&self) {
-        let attempt = &self.grade.attempt;
-        if let Some(clause) = self.coverage().first() {
-            print_field("searched", clause);
-        } else if let Some(placement) = &attempt.placement {
-            print_field("short runs", describe_success(placement));
-        }
-        if let Some(first) = attempt.runs.first() {
-            let lines = summary::results(&first.job.options, &first.run, &first.checked);
-            let has_faults = !first.job.options.nemesis.is_empty();
-            let is_shown = |line: &&String| {
-                line.starts_with("final reads ") || has_faults && line.starts_with("faults ")
-            };
-            lines.iter().filter(is_shown).for_each(print_text);
-        }
-
-        // Any node that answers at all meets these.
-        let basic = [
-            GoalName::Finding(FindingName::Stats),
-            GoalName::ReadCheck(ReadCheckName::FinalReadsPresent),
-        ];
-        let goals = attempt.goals().filter(|goal| !basic.contains(&goal.name));
-        let mut demands = BTreeSet::new();
-        for goal in goals.filter(|goal| demands.insert(&goal.demand)) {
-            match goal.value {
-                Some(_) => print_field(
-                    goal.status(),
-                    format!("{} ({})", goal.demand, goal.measured),
-                ),
-                None => print_field(goal.status(), &goal.demand),
-            }
-        }
-    }
-
-    fn print_tally(&self, tally: &Tally) {
+    pub(super) fn print_tally(&self, tally: &Tally) {
         let Tally {
             passed,
             maelstrom_passed,
@@ -330,65 +279,22 @@ impl<'a> Text<'a> {
         }
     }
 
-    /// Prints Maelstrom's verdict beside Quipu's. Brief output has it only if the two differ, or if it does not show the run.
+    /// Prints Maelstrom's verdict beside Quipu's.
     fn print_maelstrom(&self) {
-        let outcome = self.grade.outcome();
-        let Some(maelstrom) = self.grade.attempt.maelstrom() else {
-            if outcome == Outcome::Failed && !self.is_brief() {
-                print_field(
-                    "Maelstrom",
-                    "not run to its end, because a short run has failed; --verbose completes the official test",
-                );
-            }
+        let maelstrom = self.grade.attempt.maelstrom();
+        let Some(maelstrom) = maelstrom.filter(|_| self.grade.outcome() <= Outcome::Failed) else {
             return;
         };
-        let is_evident = maelstrom == self.validity() && self.grade.counterexample().is_none();
-        if outcome > Outcome::Failed || self.is_brief() && is_evident {
-            return;
-        }
 
+        let [theirs, ours] = [maelstrom, self.validity()].map(Validity::word);
         print_field(
             "Maelstrom",
-            format!(
-                "{}, by its checks of the official test, which Quipu reimplements",
-                maelstrom.word()
-            ),
+            format!("{theirs}, by its checks of the official test, which Quipu reimplements"),
         );
-        if !self.is_brief() {
-            print_field(
-                "Quipu",
-                format!(
-                    "{}, by its checks of the challenge's goals",
-                    self.validity().word()
-                ),
-            );
-        }
-    }
-
-    fn print_class(&self, classified: &Classified<Session<'_>>) {
-        if !self.is_brief() || classified.reliance != Some(Reliance::SequentialConsistency) {
-            let name = classified.reliance.map_or("unknown", Reliance::name);
-            let directory = classified.shown_by.files.dir.path();
-            self.print_reliance(name, &reliance_sentence(classified), directory);
-        } else if self.grade.slow_store().is_none() {
-            // Nothing goes wrong in its run, so that is not worth reading.
-            print_field("relies on", "sequential consistency only, as far as tested");
-        }
-    }
-
-    fn print_reliance(&self, name: &str, sentence: &str, directory: &Path) {
-        let command = replay_command(directory);
-        match sentence.strip_prefix("The counter relies on ") {
-            Some(rest) if self.is_brief() => {
-                print_field("relies on", rest);
-                print_field("", command);
-            }
-            _ => {
-                print_field("relies on", name);
-                print_field("", sentence);
-                print_field("", format!("See the run: {command}"));
-            }
-        }
+        print_field(
+            "Quipu",
+            format!("{ours}, by its checks of the challenge's goals"),
+        );
     }
 
     fn print_heading(&self, part: &str) {
@@ -404,7 +310,7 @@ impl<'a> Text<'a> {
     }
 
     /// The first run with the worst outcome, unless all have passed.
-    fn failed_run(&self) -> Option<&'a Executed<Session<'a>>> {
+    pub(super) fn failed_run(&self) -> Option<&'a Executed<Session<'a>>> {
         let attempt = &self.grade.attempt;
         let failed = attempt
             .runs
@@ -421,9 +327,23 @@ impl<'a> Text<'a> {
         }
     }
 
-    fn is_brief(&self) -> bool {
-        self.session.output == Output::Brief
+    /// The checks of the counterexample, or else of the failed run.
+    pub(super) fn checks_of_failure(&self) -> Option<&'a Checked> {
+        match self.grade.counterexample() {
+            Some(found) => Some(&found.counterexample.checked),
+            None => self.failed_run().map(|failed| &failed.checked),
+        }
     }
+
+    pub(super) fn subdirectory(&self, name: &str) -> PathBuf {
+        self.session.directory(self.grade.attempt.seed).join(name)
+    }
+}
+
+fn print_reliance(name: &str, sentence: &str, directory: &Path) {
+    print_field("relies on", name);
+    print_field("", sentence);
+    print_field("", format!("See the run: {}", replay_command(directory)));
 }
 
 /// Explains the class of a counter.

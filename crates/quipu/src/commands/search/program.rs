@@ -121,7 +121,7 @@ impl ProgramSearchFlags {
         };
 
         let (status, verdict) = match (&searched.found, searched.coverage.limit) {
-            (Some(found), _) if found.counterexample.is_crash => (Status::Crashed, "crashed"),
+            (Some(found), _) if found.counterexample.is_crash() => (Status::Crashed, "crashed"),
             (Some(_), _) => (Status::Failed, "wrong"),
             (None, Some(_)) => (Status::Unknown, "unknown"),
             (None, None) => (Status::Passed, "right"),

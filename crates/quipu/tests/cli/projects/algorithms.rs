@@ -34,6 +34,19 @@ const WRONG_COUNTERS: [&str; 9] = [
     "read fails on a missing key",
 ];
 
+/// The names in `timers.js`.
+const CORRECT_TIMERS: [&str; 3] = ["flush", "poll with a fence", "repair"];
+const WRONG_TIMERS: [&str; 3] = [
+    "flush by a write",
+    "poll overwrites the count",
+    "repair by a write",
+];
+/// This one is right if it asks often enough in the quiet time.
+const LUCKY_TIMER: &str = "poll without a fence";
+
+/// The periods of the timers, in milliseconds.
+pub(super) const PERIODS: [u32; 4] = [50, 200, 1000, 5000];
+
 /// A text in the solution for a language, and its replacement.
 type Edit = (Language, &'static str, &'static str);
 
@@ -124,12 +137,15 @@ enum Source {
     Solution,
     EditedSolution(&'static str, &'static str),
     Counter,
+    /// An algorithm of `timers.js`, with its period.
+    Timer(u32),
 }
 
 impl Algorithm {
     pub(super) fn all() -> Vec<Self> {
         let counters = CORRECT_COUNTERS.into_iter().chain(WRONG_COUNTERS);
         let mut all: Vec<_> = counters.map(Self::counter).collect();
+        all.extend(PERIODS.into_iter().flat_map(Self::timers));
         let mut push = |exercise, name, language, source| {
             all.push(Self {
                 exercise,
@@ -167,10 +183,38 @@ impl Algorithm {
         }
     }
 
+    /// An algorithm of `timers.js`.
+    pub(super) const fn timer(name: &'static str, period: u32) -> Self {
+        Self {
+            exercise: CHALLENGE,
+            name,
+            language: JavaScript,
+            source: Source::Timer(period),
+        }
+    }
+
+    pub(super) fn timers(period: u32) -> impl Iterator<Item = Self> {
+        let names = CORRECT_TIMERS
+            .into_iter()
+            .chain(WRONG_TIMERS)
+            .chain([LUCKY_TIMER]);
+        names.map(move |name| Self::timer(name, period))
+    }
+
+    /// The name, with the period of a timer.
+    pub(super) fn title(self) -> String {
+        match self.source {
+            Source::Timer(period) => format!("{} every {period} ms", self.name),
+            _ => self.name.to_owned(),
+        }
+    }
+
     pub(super) fn is_correct(self) -> bool {
         match self.source {
             Source::Solution => true,
             Source::Counter => CORRECT_COUNTERS.contains(&self.name),
+            Source::Timer(period) if self.name == LUCKY_TIMER => period <= 1000,
+            Source::Timer(_) => CORRECT_TIMERS.contains(&self.name),
             Source::Starter | Source::EditedSolution(..) => false,
         }
     }
@@ -181,6 +225,8 @@ impl Algorithm {
         let reads_stale = [
             "five reads without a fence",
             "swap of a read changes nothing",
+            LUCKY_TIMER,
+            "repair by a write",
         ]
         .contains(&self.name);
         habit != Habit::Polls || (self.exercise == CHALLENGE && !reads_stale)
@@ -206,6 +252,14 @@ impl Algorithm {
                 "\"fence\"",
                 &format!("\"{}\"", self.name),
             ),
+            Source::Timer(period) => {
+                let source = replace(
+                    include_str!("timers.js"),
+                    "\"flush\"",
+                    &format!("\"{}\"", self.name),
+                );
+                replace(&source, "1000", &period.to_string())
+            }
         };
         fs::write(path, habit.add_to(&source, self.language)).unwrap();
         dir

@@ -1,6 +1,7 @@
 """Wrong counters for challenge 4 whose stories need care. A test picks one by its name."""
 
 import asyncio
+import os
 import sys
 import traceback
 from typing import Any, Protocol
@@ -25,11 +26,23 @@ class Context(Protocol):
 
 
 async def node(event: Body, cx: Context) -> None:
-    if event["type"] == "add" and await add(cx, event["delta"]):
+    if event["type"] == "add" and FLAW == "exits":
+        os._exit(1)
+    if event["type"] == "add" and await add_under_lock(cx, event["delta"]):
         cx.reply(event, {"type": "add_ok"})
     elif event["type"] == "read":
         kind = "read" if FLAW == "replies with a wrong type" else "read_ok"
         cx.reply(event, {"type": kind, "value": await read(cx)})
+
+
+async def add_under_lock(cx: Context, delta: int) -> bool:
+    if FLAW != "dies with its lock":
+        return await add(cx, delta)
+
+    while not await swap(cx, 0, 1, "lock"):
+        await cx.sleep(100)
+    await add(cx, delta)
+    return await swap(cx, 1, 0, "lock")
 
 
 async def add(cx: Context, delta: int) -> bool:
@@ -68,9 +81,9 @@ def report_refusal() -> None:
             sys.stderr.write("\x1b[2J\n")
 
 
-async def swap(cx: Context, old: int, new: int) -> bool:
+async def swap(cx: Context, old: int, new: int, key: str = KEY) -> bool:
     try:
-        await cx.cas(KEY, old, new, create=True)
+        await cx.cas(key, old, new, create=True)
     except Exception as error:
         if getattr(error, "code", None) != "precondition-failed":
             raise

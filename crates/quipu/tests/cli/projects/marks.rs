@@ -1,4 +1,5 @@
 //! A mark is a claim. Each known wrong program has the step that must carry it, or none if no step can be justified.
+//! It also has the cause that its story must name.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,43 +18,64 @@ use super::habits::Habit;
 use super::quipu;
 use crate::TempDir;
 
-/// The name of a program, and a part of the sentence that must be marked.
-type Claim = (&'static str, &'static str);
+/// The name of a program, a part of the sentence that must be marked, and the beginning of its cause.
+type Claim = (&'static str, &'static str, &'static str);
 
 /// The claim of a story without a mark.
 const NO_MARK: &str = "(no mark)";
+
+/// The claim of a program that is only too slow, and so has no story.
+const NO_CAUSE: &str = "(no cause)";
+
+/// The cause of a replica whose value is wrong after the marked step.
+const WRONG_VALUE: &str = "the marked step";
 
 /// The starter of `tick-only` is only too slow. The others with a mark on a request go wrong in its handler.
 const STARTERS: &[Claim] = &[
     (
         "lost-update",
         "n0 writes 1 to key sum in seq-kv, which replaces 2",
+        "Lost update",
     ),
     (
         "stale-reads",
         "n1 reads key sum, and seq-kv answers that the key has no value yet, although",
+        "Stale read",
     ),
     (
         "compare-and-swap",
         "n0 writes 1 to key sum in lin-kv, which replaces 2",
+        "Lost update",
     ),
-    ("maximum", "n1 sends n0: merge 2"),
-    ("g-counter", "is duplicated: added 1"),
-    ("implement", "asks n0 to add 1"),
-    ("laws", "n0 sends n1: merge"),
-    ("pn-counter", "n0 sends n1: merge"),
-    ("gossip", "n1 sends n2: merge"),
-    ("official", "from 1 to 1, and seq-kv accepts, although"),
-    ("or-set", "n1 sends n0: merge"),
-    ("mv-register", "n1 sends n0: merge"),
-    ("text", "is duplicated: edit"),
-    ("cart", "n1 sends n0: merge"),
-    ("locks", "to key sum in lin-kv, which replaces"),
-    ("local-reads", "asks n0 to add 1"),
-    ("shared-integer", "n0 sends n1: changed 2"),
-    ("tick-only", NO_MARK),
-    ("half-merged", "n1 sends n0: merge"),
-    ("fixed-point", "asks n0 to add"),
+    ("maximum", "n1 sends n0: merge 2", WRONG_VALUE),
+    ("g-counter", "is duplicated: added 1", WRONG_VALUE),
+    ("implement", "asks n0 to add 1", WRONG_VALUE),
+    ("laws", "n0 sends n1: merge", WRONG_VALUE),
+    ("pn-counter", "n0 sends n1: merge", WRONG_VALUE),
+    ("gossip", "n1 sends n2: merge", WRONG_VALUE),
+    (
+        "official",
+        "from 1 to 1, and seq-kv accepts, although",
+        "Stale read",
+    ),
+    ("or-set", "n1 sends n0: merge", WRONG_VALUE),
+    ("mv-register", "n1 sends n0: merge", WRONG_VALUE),
+    ("text", "is duplicated: edit", WRONG_VALUE),
+    ("cart", "n1 sends n0: merge", WRONG_VALUE),
+    (
+        "locks",
+        "to key sum in lin-kv, which replaces",
+        "Lost update",
+    ),
+    ("local-reads", "asks n0 to add 1", "n1 never received"),
+    (
+        "shared-integer",
+        "n0 sends n1: changed 2",
+        "Total overwritten",
+    ),
+    ("tick-only", NO_MARK, NO_CAUSE),
+    ("half-merged", "n1 sends n0: merge", WRONG_VALUE),
+    ("fixed-point", "asks n0 to add", WRONG_VALUE),
 ];
 
 /// The wrong algorithms of the matrix of verdicts, other than the starters of tasks.
@@ -61,76 +83,148 @@ const ALGORITHMS: &[Claim] = &[
     (
         "4: starter",
         "n0 writes 1 to key sum in seq-kv, which replaces 2",
+        "Lost update",
     ),
-    ("4: reply before the swap", "n0 crashes"),
+    (
+        "4: reply before the swap",
+        "n0 tells c6 that the add is done",
+        "Early reply",
+    ),
     (
         "4: batch acknowledges too much",
         "n0 tells c9 that the add is done",
+        "Early reply",
     ),
     (
         "4: start writes 0",
         "writes 0 to key sum in seq-kv, which replaces",
+        "Lost update",
     ),
     (
         "4: start writes 0 if missing",
         "writes 0 to key sum in seq-kv, which replaces",
+        "Lost update",
     ),
-    ("4: 10 swaps at most", "n0 tells c6 that the add is done"),
-    ("4: 40 swaps at most", "n0 tells c6 that the add is done"),
+    (
+        "4: 10 swaps at most",
+        "n0 tells c6 that the add is done",
+        "Refused swap",
+    ),
+    (
+        "4: 40 swaps at most",
+        "n0 tells c6 that the add is done",
+        "Refused swap",
+    ),
     (
         "4: rival's swap taken for its own",
         "n0 tells c6 that the add is done",
+        "Refused swap",
     ),
     (
         "4: five reads without a fence",
         "n1 reads key sum, and seq-kv answers that the key has no value yet, although",
+        "Stale read",
     ),
     (
         "4: read fails on a missing key",
         "n0 reads key sum, and seq-kv answers that the key has no value",
+        "Missing key",
     ),
     (
         "4: swap of a read changes nothing",
         "and seq-kv accepts, although",
+        "Stale read",
     ),
-    ("g-counter: merge overwrites", "n1 sends n0: merge"),
-    ("pn-counter: merge overwrites", "n1 sends n0: merge"),
-    ("pn-counter: merge skips equal sums", "n1 sends n0: merge"),
+    (
+        "g-counter: merge overwrites",
+        "n1 sends n0: merge",
+        WRONG_VALUE,
+    ),
+    (
+        "pn-counter: merge overwrites",
+        "n1 sends n0: merge",
+        WRONG_VALUE,
+    ),
+    (
+        "pn-counter: merge skips equal sums",
+        "n1 sends n0: merge",
+        WRONG_VALUE,
+    ),
     (
         "or-set: merge restores what was removed",
         "n1 sends n0: merge",
+        WRONG_VALUE,
     ),
     (
         "mv-register: merge restores what was removed",
         "n0 sends n1: merge",
+        WRONG_VALUE,
     ),
     (
         "cart: merge restores what was removed",
         "n1 sends n0: merge",
+        WRONG_VALUE,
     ),
     (
         "text: merge restores what was removed",
         "n0 sends n1: merge",
+        WRONG_VALUE,
     ),
 ];
 
 /// The names in `flawed_counter.py`.
 const FLAWS: &[Claim] = &[
-    ("never reads again", "because it finds 2 there (and "),
-    ("ignores a refusal", "from 0 to 1, but seq-kv refuses"),
-    ("raises in a task", "from 0 to 1, but seq-kv refuses"),
-    ("forgets to answer", NO_MARK),
-    ("replies with a wrong type", "n1 answers c7: read 1"),
-    ("pauses and gives up", "n0 tells c6 that the add is done"),
-    ("swaps twice", "from 1 to 2, and seq-kv accepts"),
+    (
+        "dies with its lock",
+        "from 0 to 1, and seq-kv creates",
+        "Abandoned lock",
+    ),
+    ("exits", "asks n0 to add 1", "Exit"),
+    (
+        "never reads again",
+        "because it finds 2 there (and ",
+        "Endless retry",
+    ),
+    (
+        "ignores a refusal",
+        "from 0 to 1, but seq-kv refuses",
+        "Unhandled error",
+    ),
+    (
+        "raises in a task",
+        "from 0 to 1, but seq-kv refuses",
+        "Panic or exception",
+    ),
+    ("forgets to answer", NO_MARK, "Missing reply"),
+    (
+        "replies with a wrong type",
+        "n1 answers c7: read 1",
+        "Malformed reply",
+    ),
+    (
+        "pauses and gives up",
+        "n0 tells c6 that the add is done",
+        "Refused swap",
+    ),
+    (
+        "swaps twice",
+        "from 1 to 2, and seq-kv accepts",
+        "Doubled add",
+    ),
     (
         "never clears its pending sum",
         "from 1 to 4, and seq-kv accepts",
+        "Doubled add",
     ),
-    ("reads its own last sum", "n1 tells c7 that the value is 0"),
+    (
+        "reads its own last sum",
+        "n1 tells c7 that the value is 0",
+        "Wrong read",
+    ),
     (
         "does not await its fence",
         "(this overtakes n1's earlier `write fence-n1",
+        "Stale read",
     ),
 ];
 
@@ -139,29 +233,50 @@ const BUILT_IN: &[Claim] = &[
     (
         "lossy",
         "n0 writes 1 to key counter in seq-kv, which replaces 2",
+        "Lost update",
     ),
     (
         "cas",
         "n1 reads key counter, and seq-kv answers that the key has no value yet, although",
+        "Stale read",
     ),
     (
         "keys",
         "n1 reads key total-n0, and seq-kv answers that the key has no value yet, although",
+        "Stale read",
     ),
-    ("gossip", "n1 crashes"),
-    ("full-state", "n0 crashes"),
-    ("leader-lossy", "n1 sends n0: custom [52"),
+    ("gossip", "n1 tells c7 that the add is done", "Early reply"),
+    (
+        "full-state",
+        "n0 tells c6 that the add is done",
+        "Early reply",
+    ),
+    ("leader-lossy", "n1 sends n0: custom [52", "Decisive step"),
     (
         "cas --fence identity",
         "n1 reads key counter, and seq-kv answers that the key has no value yet, although",
+        "Stale read",
     ),
     (
         "cas --fence fresh --blind-retry",
         "from 1 to 2, and seq-kv accepts",
+        "Doubled add",
     ),
-    ("lossy-kafka", "to key log-0 in lin-kv, which replaces"),
-    ("or-set --without context", "asks n0 to remove 7"),
-    ("cart --without additions", "asks n1: add_item"),
+    (
+        "lossy-kafka",
+        "to key log-0 in lin-kv, which replaces",
+        "Lost update",
+    ),
+    (
+        "or-set --without context",
+        "asks n0 to remove 7",
+        "Decisive step",
+    ),
+    (
+        "cart --without additions",
+        "asks n1: add_item",
+        "Decisive step",
+    ),
 ];
 
 /// Creates a directory with the project `p`, whose node is a counter of `flawed_counter.py`.
@@ -181,19 +296,26 @@ fn refusal(dir: &TempDir) -> String {
     outcome.stdout
 }
 
-/// Asserts that the stories are those of the claims, and that each has exactly the claimed mark.
+/// Asserts that the stories are those of the claims, and that each has exactly the claimed mark and cause.
 #[track_caller]
 fn assert_claims(claims: &[Claim], stories: impl IntoIterator<Item = (String, String)>) {
-    let mut claims: BTreeMap<_, _> = claims.iter().copied().collect();
+    let mut claims: BTreeMap<_, _> = claims
+        .iter()
+        .map(|(name, step, cause)| (*name, (*step, *cause)))
+        .collect();
     let mut wrong = Vec::new();
     for (name, story) in stories {
         let marked: Vec<_> = story.lines().filter(|it| it.starts_with("> ")).collect();
         let claim = claims.remove(name.as_str());
-        let is_right = match (claim, &marked[..]) {
-            (Some(NO_MARK), []) => true,
-            (Some(step), [line]) => line.contains(step),
+        let mut lines = story.lines();
+        let cause = lines.find_map(|it| it.strip_prefix("Cause: ").or(it.strip_prefix("Seen: ")));
+        let has_mark = match (claim, &marked[..]) {
+            (Some((NO_MARK, _)), []) => true,
+            (Some((step, _)), [line]) => line.contains(step),
             _ => false,
         };
+        let is_right =
+            has_mark && claim.is_some_and(|(_, it)| cause.unwrap_or(NO_CAUSE).starts_with(it));
         // The length of a quiet time differs between tasks, and explains nothing.
         let has_one_wording = !story.contains("30.0 s") && !story.contains("180.0 s");
         if !is_right || !has_one_wording {
@@ -232,7 +354,7 @@ fn each_wrong_algorithm_has_its_mark() {
 #[test]
 #[ignore = "needs python3"]
 fn a_correct_step_has_no_mark() {
-    let story = |(flaw, _): &Claim| ((*flaw).to_owned(), refusal(&flawed_counter(flaw)));
+    let story = |(flaw, ..): &Claim| ((*flaw).to_owned(), refusal(&flawed_counter(flaw)));
     assert_claims(FLAWS, FLAWS.iter().map(story));
 }
 

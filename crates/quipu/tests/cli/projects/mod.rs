@@ -10,6 +10,7 @@ mod marks;
 mod standalone;
 mod stderr;
 mod stories;
+mod timers;
 mod verdicts;
 
 use std::fs;

@@ -34,7 +34,11 @@ fn assert_explains(story: &Outcome, marked: &str, cause: Option<&str>) {
 #[ignore = "needs python3"]
 fn the_acknowledgement_of_an_add_that_was_never_stored_is_marked() {
     let story = story("batch acknowledges too much", Habit::None);
-    assert_explains(&story, "n0 tells c9 that the add is done", None);
+    assert_explains(
+        &story,
+        "n0 tells c9 that the add is done",
+        Some("Early reply"),
+    );
 }
 
 #[test]
@@ -74,7 +78,11 @@ fn a_missing_key_is_named_without_its_terminal_escapes() {
 fn background_work_adds_no_step_to_a_story() {
     for habit in [Habit::Heartbeats, Habit::Polls] {
         let story = story("reply before the swap", habit);
-        assert_explains(&story, "n0 crashes", None);
+        assert_explains(
+            &story,
+            "n0 tells c6 that the add is done",
+            Some("Early reply"),
+        );
 
         let text = &story.stdout;
         assert!(
@@ -114,7 +122,7 @@ fn an_old_acknowledgement_is_marked_instead_of_a_lost_message() {
     let dir = TempDir::new();
     quipu(&dir, "new maximum --lang python p");
     fs::write(dir.path("p/node.py"), ACKNOWLEDGED_TOTALS).unwrap();
-    assert_explains(&refusal(&dir), "sends n0: ack", None);
+    assert_explains(&refusal(&dir), "sends n0: ack", Some("Decisive step"));
 }
 
 /// An OR-Set that sends its adds and removals only to a peer that shows other elements.

@@ -106,7 +106,7 @@ impl Case {
     }
 
     fn name(&self) -> String {
-        let Algorithm { exercise, name, .. } = self.algorithm;
+        let (exercise, name) = (self.algorithm.exercise, self.algorithm.title());
         let launcher = self.launcher.map(|launcher| format!(" / {launcher:?}"));
         format!(
             "{exercise}: {name} / {} / {:?}{} / {}",

@@ -152,7 +152,7 @@ fn a_node_that_never_answers_fails_with_one_add() {
     });
     let found = refusal(&make, &challenge_4()).expect("a counterexample");
     assert_eq!(found.symptom(), "n0 never answers `add 1`");
-    assert!(found.hangs);
+    assert_eq!(found.breakdown, quipu_harness::model_check::Breakdown::Hang);
 }
 
 #[test]
