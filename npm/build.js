@@ -25,7 +25,7 @@ const read = (path) => readFileSync(root + path, "utf8");
 const write = (path, content) => writeFileSync(root + path, content);
 
 /** @param {string} code */
-const commonJs = (code) => transformSync(code, { format: "cjs", platform: "node", target: "node20" }).code;
+const commonJs = (code) => transformSync(code, { format: "cjs", platform: "node", target: "node26" }).code;
 
 /**
  * Writes bytes as text, for `entries/module.js`.

@@ -25,7 +25,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - run: brew install cargo-nextest nats-server prometheus
       # The tests compare replies with those of Redis 7.0, which Homebrew lacks.
       - uses: actions/checkout@v4

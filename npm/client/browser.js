@@ -7,7 +7,6 @@ export { QuipuError } from "./errors.js";
 export const { connect, open } = entry({
   locate: (name, user) => (user ? `${name}-${user}` : name),
   open: (name) => new IndexedDbStorage(name),
-  webSocket: async () => globalThis.WebSocket,
   // Workers and edge runtimes have connections of their own.
   share: (name, openLink) => (globalThis.document && globalThis.BroadcastChannel ? new Tabs(name, openLink) : undefined),
 });

@@ -20,10 +20,9 @@ await build({
   entryPoints,
   outdir: out,
   bundle: true,
-  external: ["ws"],
   format: "cjs",
   platform: "node",
-  target: "node20",
+  target: "node26",
   plugins,
 });
 writeFileSync(`${out}package.json`, '{ "type": "commonjs" }\n');

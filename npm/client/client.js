@@ -44,7 +44,6 @@ import { UnopenedStates } from "./unopened.js";
  * @property {(name: string, user?: string) => string} locate
  *   returns the full name of a storage, or of a further user's one beside it
  * @property {(name: string) => Storage} open
- * @property {() => Promise<typeof WebSocket | undefined>} webSocket
  * @property {(name: string, openLink: OpenChannel) => { open: OpenChannel, close: () => void } | undefined} [share]
  *   shares the connection with other tabs
  */
@@ -122,7 +121,7 @@ export class Client {
     const credentials = new Credentials(token, (user) => owner.check(user));
 
     const id = randomId();
-    const openLink = links(platform.webSocket, id);
+    const openLink = links(id);
     this.#tabs = sites.length > 0 ? platform.share?.([...sites].sort().join(), openLink) : undefined;
     const connection = new Connection(sites, credentials, this.#tabs?.open ?? openLink, report);
     connection.onNewToken = () => this.#retry();

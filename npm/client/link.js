@@ -78,15 +78,14 @@ const UPGRADE_DELAYS_MS = [5000, 60_000, 600_000];
 /**
  * Returns a function that opens channels. Those to one site share a link.
  *
- * @param {() => Promise<typeof WebSocket | undefined>} webSocket returns the platform's class
  * @param {string} clientId the public ID of the page that holds the links
  * @returns {OpenChannel}
  */
-export function links(webSocket, clientId) {
+export function links(clientId) {
   /** @type {Map<string, Link>} */
   const bySite = new Map();
   return (site, receive) => {
-    const link = bySite.get(site) ?? new Link(site, webSocket, clientId, () => bySite.delete(site));
+    const link = bySite.get(site) ?? new Link(site, clientId, () => bySite.delete(site));
     bySite.set(site, link);
     return link.open(receive);
   };
@@ -104,11 +103,10 @@ class Link {
 
   /**
    * @param {string} site
-   * @param {() => Promise<typeof WebSocket | undefined>} webSocket
    * @param {string} clientId
    * @param {() => void} onEnd
    */
-  constructor(site, webSocket, clientId, onEnd) {
+  constructor(site, clientId, onEnd) {
     const { signal } = this.#ended;
     signal.addEventListener("abort", onEnd);
 
@@ -116,7 +114,7 @@ class Link {
     const onOffline = () => this.#fail({ message: "the device is offline", isLocal: true });
     globalThis.addEventListener?.("offline", onOffline, { signal });
 
-    this.#connect(site, webSocket, clientId).catch((error) => this.#fail({ message: String(error) }));
+    this.#connect(site, clientId).catch((error) => this.#fail({ message: String(error) }));
   }
 
   /**
@@ -142,18 +140,16 @@ class Link {
 
   /**
    * @param {string} site
-   * @param {() => Promise<typeof WebSocket | undefined>} webSocket
    * @param {string} clientId
    */
-  async #connect(site, webSocket, clientId) {
+  async #connect(site, clientId) {
     const { signal } = this.#ended;
-    const Socket = await webSocket();
-    let socket = Socket && (await openSocket(Socket, site, signal));
+    let socket = await openSocket(site, signal);
 
     // A browser does not tell why a WebSocket has failed. If the site is up and it fails again, a proxy refuses it.
-    if (Socket && !socket) {
+    if (!socket) {
       await probe(site, signal);
-      socket = await openSocket(Socket, site, signal);
+      socket = await openSocket(site, signal);
     }
     if (signal.aborted) return socket?.close();
 
@@ -166,23 +162,22 @@ class Link {
     for (const [channel, id, request] of this.#waiting.splice(0)) {
       if (this.#channels.has(channel)) this.#transport.send(channel, id, request);
     }
-    if (Socket && !socket) await this.#upgradeLater(Socket, site);
+    if (!socket) await this.#upgradeLater(site);
   }
 
   /**
    * Ends the link once a WebSocket opens, so that its clients reconnect with one. The refusal may have been
    * temporary: the site may have been restarting.
    *
-   * @param {typeof WebSocket} Socket
    * @param {string} site
    */
-  async #upgradeLater(Socket, site) {
+  async #upgradeLater(site) {
     const { signal } = this.#ended;
     for (let attempt = 0; ; attempt++) {
       await sleep(UPGRADE_DELAYS_MS[Math.min(attempt, UPGRADE_DELAYS_MS.length - 1)], signal);
       if (signal.aborted) return;
 
-      const socket = await openSocket(Socket, site, signal);
+      const socket = await openSocket(site, signal);
       if (!socket) continue;
       socket.close();
       return this.#fail({ message: "the site accepts a WebSocket now", isLocal: true });

@@ -7,14 +7,4 @@ export { QuipuError } from "./errors.js";
 export const { connect, open } = entry({
   locate: (name, user) => resolve(name, user ? `user-${user}` : ""),
   open: (path) => new DirectoryStorage(path),
-  webSocket,
 });
-
-/** Node has a WebSocket of its own since version 22. Before that, the client uses the package `ws`, or HTTP. */
-async function webSocket() {
-  try {
-    return globalThis.WebSocket ?? (await import("ws")).default;
-  } catch {
-    return undefined;
-  }
-}

@@ -14,15 +14,14 @@ const SAFE_LINE = 20_000;
 /**
  * Returns an open socket to a site, or nothing if that fails.
  *
- * @param {typeof WebSocket} Socket
  * @param {string} site
  * @param {AbortSignal} signal
  * @returns {Promise<WebSocket | undefined>}
  */
-export function openSocket(Socket, site, signal) {
+export function openSocket(site, signal) {
   return new Promise((resolve) => {
     signal.throwIfAborted();
-    const socket = new Socket(`${site.replace(/^http/, "ws")}/v1/socket`);
+    const socket = new WebSocket(`${site.replace(/^http/, "ws")}/v1/socket`);
 
     /** @param {boolean} isOpen */
     const finish = (isOpen) => {
@@ -93,8 +92,6 @@ export class SocketTransport {
     clearTimeout(this.#watchdog);
     this.#socket.onmessage = this.#socket.onclose = null;
     this.#socket.close();
-    // The package `ws` would keep Node running while it waits for the answer of a dead site.
-    /** @type {{ terminate?: () => void }} */ (this.#socket).terminate?.();
   }
 
   /**

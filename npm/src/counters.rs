@@ -132,7 +132,8 @@ impl Amounts {
     /// The bytes before the counter's own: version, kind, unit.
     fn head(&self) -> Vec<u8> {
         let head = Vec::from([wire::VERSION, Kind::AmountCounter as u8]);
-        postcard::to_extend(&(self.code.as_str(), self.decimals), head).unwrap_or_default()
+        postcard::serialize_with_flavor(&(self.code.as_str(), self.decimals), head)
+            .unwrap_or_default()
     }
 
     /// Converts an encoded `PnCounter` to an encoded `AmountCounter`. The header replaces its version and kind.

@@ -42,7 +42,7 @@ impl MvRegister {
     /// The causal context of the current `value`. Pass it to a later `set` to replace only these values.
     #[wasm_bindgen(getter)]
     pub fn context(&self) -> Result<Vec<u8>, Failure> {
-        Ok(postcard::to_allocvec(&self.0.read_context())?)
+        Ok(postcard::to_vec(&self.0.read_context())?)
     }
 }
 

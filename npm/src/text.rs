@@ -145,7 +145,7 @@ impl Text {
         } else {
             Bias::Right
         };
-        Ok(postcard::to_allocvec(
+        Ok(postcard::to_vec(
             &self.0.anchor(Offset::Utf16(self.offset("at", at)?), bias)?,
         )?)
     }

@@ -2,8 +2,7 @@
 // Kills a test file whose current test hangs, and names that test. The test scripts of npm/ and web/ load it
 // with `--import`. `QUIPU_TEST_TIMEOUT` is the limit for one test in seconds; the default is 600.
 //
-// Node's own timeouts do not suffice: `--test-timeout` names only the file in Node 20, and a test's `timeout`
-// cannot interrupt a loop. So the timer runs in a thread of its own.
+// Node's own timeouts do not suffice: they cannot interrupt a loop. So the timer runs in a thread of its own.
 import { setMaxListeners } from "node:events";
 import { writeSync } from "node:fs";
 import { Session } from "node:inspector";

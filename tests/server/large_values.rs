@@ -58,7 +58,7 @@ fn a_string_is_written_replicated_replaced_saved_and_recovered() {
     tokyo.until_member();
     let idle = peak_memory_mb(&paris);
     let mut client = paris.client();
-    let [first, second] = [b'a', b'b'].map(value);
+    let [first, second] = (*b"ab").map(value);
 
     for (line, value) in [("SET k #", &first), ("SET k # EX 1000", &second)] {
         send_with_value(&mut client, line, value);
@@ -153,7 +153,7 @@ fn a_list_element_is_pushed_replaced_saved_and_recovered() {
     let mut site = Site::start("paris", "");
     let idle = peak_memory_mb(&site);
     let mut client = site.client();
-    let [first, second] = [b'a', b'b'].map(value);
+    let [first, second] = (*b"ab").map(value);
 
     for (line, value) in [("RPUSH k before # after", &first), ("LSET k 1 #", &second)] {
         send_with_value(&mut client, line, value);

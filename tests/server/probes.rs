@@ -97,6 +97,7 @@ fn scrape(dir: &Path, port: u16, shows_certificate: bool) -> String {
     let mut roots = RootCertStore::empty();
     roots.add(certificate("ca.crt")).unwrap();
 
+    #[expect(deprecated, reason = "the server has only this provider")]
     let builder = ClientConfig::builder_with_provider(crypto::ring::default_provider().into());
     let builder = builder.with_safe_default_protocol_versions().unwrap();
     let builder = builder.with_root_certificates(roots);

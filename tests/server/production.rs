@@ -76,6 +76,7 @@ fn tls_config() -> Arc<ClientConfig> {
     let authority = CertificateDer::from_pem_slice(FILES["ca.crt"].as_bytes()).unwrap();
     roots.add(authority).unwrap();
 
+    #[expect(deprecated, reason = "the server has only this provider")]
     let builder = ClientConfig::builder_with_provider(crypto::ring::default_provider().into());
     let builder = builder.with_protocol_versions(&[&version::TLS12]).unwrap();
     builder

@@ -49,11 +49,6 @@
 //! forwarding state machine, but not its round trip before `WATCH`, deferred replies, size limits or fan-out to ranges.
 //! Unit tests and end-to-end tests cover these.
 
-#![expect(
-    clippy::print_stdout,
-    reason = "a long search reports its coverage and its waits"
-)]
-
 mod absences;
 mod ageing;
 mod catch_up;

@@ -7,9 +7,9 @@ runs:
     # The version is fixed, so that a new lint of Clippy fails no unrelated change.
     - shell: bash
       run: |
-        rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt \
+        rustup toolchain install 1.100 --profile minimal --component clippy,rustfmt \
           --target wasm32-unknown-unknown,aarch64-apple-darwin
-        rustup default 1.95
+        rustup default 1.100
     - uses: mamba-org/setup-micromamba@v2
       with:
         micromamba-binary-path: ${{ runner.temp }}/bin/micromamba

@@ -56,5 +56,5 @@ fn encode_ours<T: Lattice + wire::Encoded>(state: &T) -> Vec<u8> {
 /// Encodes another library's state in postcard, the most compact binary format that the serde support of all libraries
 /// can write.
 fn encode(state: &impl serde::Serialize) -> Result<Vec<u8>, Error> {
-    postcard::to_stdvec(state).map_err(|error| Error::Library(format!("cannot encode: {error}")))
+    postcard::to_vec(state).map_err(|error| Error::Library(format!("cannot encode: {error}")))
 }

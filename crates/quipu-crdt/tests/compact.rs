@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 fn bytes(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("encodes")
+    postcard::to_vec(value).expect("encodes")
 }
 
 fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {

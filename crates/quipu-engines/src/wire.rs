@@ -62,7 +62,7 @@ impl Wire {
         let take_pass = || {
             self.0
                 .remaining
-                .fetch_update(Ordering::SeqCst, Ordering::SeqCst, decrement)
+                .try_update(Ordering::SeqCst, Ordering::SeqCst, decrement)
         };
         if fault == NONE || take_pass().is_ok() {
             return Fate::Passes;

@@ -70,8 +70,7 @@ impl Tail {
     fn append_payload(&mut self, payload: &impl Serialize, bytes: &mut Vec<u8>) {
         let start = bytes.len();
         bytes.extend([0; HEADER_BYTES]);
-        *bytes =
-            postcard::to_extend(payload, std::mem::take(bytes)).expect("bytes are always written");
+        postcard::to_extend(payload, bytes).expect("bytes are always written");
 
         let (header, payload) = bytes[start..].split_at_mut(HEADER_BYTES);
         self.advance(payload);

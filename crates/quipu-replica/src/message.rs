@@ -132,14 +132,14 @@ impl<'a> Message<'a> {
         };
 
         let encoded = if header.is_greeting() {
-            postcard::to_allocvec(&base)
+            postcard::to_vec(&base)
         } else {
             let extension = Extension {
                 dataset: self.dataset,
                 offer: header.offer,
                 ask: header.ask,
             };
-            postcard::to_allocvec(&(base, extension))
+            postcard::to_vec(&(base, extension))
         };
         encoded.expect("numbers and bytes are always written")
     }

@@ -65,8 +65,8 @@ impl<'a> Packet<'a> {
 
     /// Encodes the reply to `request`, or a request if that is empty.
     fn encode(&self, request: &[u8]) -> Vec<u8> {
-        let mut bytes =
-            postcard::to_extend(self, vec![FORMAT]).expect("numbers and bytes are always written");
+        let mut bytes = postcard::serialize_with_flavor(self, vec![FORMAT])
+            .expect("numbers and bytes are always written");
         bytes.extend(checksum(&bytes, request));
         bytes
     }

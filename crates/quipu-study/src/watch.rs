@@ -119,7 +119,7 @@ impl WatchedNode {
             }
             Event::Peer { from, message } => {
                 if self.extras.bytes
-                    && let Ok(bytes) = postcard::to_allocvec(message)
+                    && let Ok(bytes) = postcard::to_vec(message)
                 {
                     tally.bytes += bytes.len() as u64;
                 }

@@ -48,8 +48,7 @@ pub fn digest(store: &mut Store, name: &[u8]) -> [u8; 20] {
         // Sites can list the same entries in different orders.
         let mut entries: Vec<&[Reply]> = parts.chunks(width).collect();
         entries.sort();
-        let bytes =
-            postcard::to_allocvec(&entries).expect("a reply has no part that cannot be encoded");
+        let bytes = postcard::to_vec(&entries).expect("a reply has no part that cannot be encoded");
         digest.update(&bytes);
     }
 

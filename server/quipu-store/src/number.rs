@@ -254,8 +254,7 @@ impl Number {
 
     /// Appends the encoded number.
     pub(crate) fn pack(&self, bytes: &mut Vec<u8>) {
-        let packed = postcard::to_extend(self, std::mem::take(bytes));
-        *bytes = packed.expect("a number has no part that cannot be encoded");
+        postcard::to_extend(self, bytes).expect("a number has no part that cannot be encoded");
     }
 
     /// Decodes a number from the beginning of `bytes`, and advances past it. Invalid bytes yield zero, and consume
@@ -662,7 +661,7 @@ mod tests {
                 assert_eq!(sum.minus(other), *one);
                 assert_eq!(number(&sum.to_string()), sum);
                 assert_eq!(one.cmp(other), one.minus(other).cmp(&Number::ZERO));
-                let bytes = postcard::to_allocvec(&sum).unwrap();
+                let bytes = postcard::to_vec(&sum).unwrap();
                 assert_eq!(postcard::from_bytes::<Number>(&bytes), Ok(sum));
             }
         }
@@ -672,8 +671,8 @@ mod tests {
     #[test]
     fn numbers_of_format_4_keep_their_encoding() {
         let max = Number::from_units(i128::MAX);
-        assert_eq!(postcard::to_allocvec(&max).unwrap()[0], 1);
-        assert_eq!(postcard::to_allocvec(&Number::from(3)).unwrap(), [0, 6]);
+        assert_eq!(postcard::to_vec(&max).unwrap()[0], 1);
+        assert_eq!(postcard::to_vec(&Number::from(3)).unwrap(), [0, 6]);
     }
 
     #[test]

@@ -106,7 +106,7 @@ mod tests {
             let capacity = size(number) + rng.usize(..10);
             let mut bytes = Vec::with_capacity(capacity);
             write(&mut bytes, number);
-            assert_eq!(bytes, postcard::to_allocvec(&number).unwrap());
+            assert_eq!(bytes, postcard::to_vec(&number).unwrap());
             assert_eq!(bytes.capacity(), capacity);
             assert_eq!(bytes.len(), size(number));
             assert_eq!(read(&mut &bytes[..bytes.len() - 1]), None);

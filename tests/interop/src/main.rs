@@ -17,11 +17,6 @@
 //! | [`soak`] | checks that memory, disk usage and CPU time stay flat |
 
 #![expect(clippy::disallowed_methods, reason = "they wait for real processes")]
-#![expect(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "a command-line program prints its results"
-)]
 
 mod clients;
 mod failover;

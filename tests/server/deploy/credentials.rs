@@ -40,6 +40,7 @@ impl ClientFiles {
         let mut roots = RootCertStore::empty();
         let authorities = CertificateDer::pem_slice_iter(self.authorities.as_bytes());
         roots.add_parsable_certificates(authorities.flatten());
+        #[expect(deprecated, reason = "the server has only this provider")]
         let config = ClientConfig::builder_with_provider(crypto::ring::default_provider().into())
             .with_safe_default_protocol_versions()
             .unwrap()

@@ -69,7 +69,7 @@ impl Sabotage {
             (Self::StripsSeen, Message::Frame(frame)) => {
                 let (mut header, changes) = postcard::take_from_bytes::<Header>(frame).ok()?;
                 header.6.clear();
-                let mut bytes = postcard::to_allocvec(&header).ok()?;
+                let mut bytes = postcard::to_vec(&header).ok()?;
                 bytes.extend_from_slice(changes);
                 Some(Message::Frame(Bytes::new(&bytes)).encode())
             }

@@ -4,8 +4,6 @@
 //! A process increments one counter. After each restart, the count must lie between the confirmed one and the highest
 //! one executed.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
-
 mod damaged_snapshot;
 mod manifest;
 mod restore;

@@ -37,8 +37,6 @@
 //! | `ports.rs`, `socket.rs` | reserved ports, and sockets with timeouts |
 //! | `wait.rs`, `error.rs` | polling with a deadline |
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
-
 mod client;
 mod directories;
 mod error;

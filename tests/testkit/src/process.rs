@@ -129,7 +129,6 @@ impl Process {
 }
 
 impl Drop for Process {
-    #[expect(clippy::print_stderr, reason = "the output explains a failure")]
     fn drop(&mut self) {
         if thread::panicking() {
             eprintln!("the output of {}:\n{}", self.name, self.log());

@@ -13,10 +13,14 @@ use crate::{Run, root};
 pub fn program() -> OsString {
     let named = env::var_os("QUIPU_PROGRAM").or_else(|| env::var_os("CARGO_BIN_EXE_quipu"));
     named.unwrap_or_else(|| {
-        // This program is in `target/PROFILE/deps` or `target/PROFILE/examples`.
+        // Cargo's lock marks `target/PROFILE`, and this program is somewhere below it.
         let this_program = env::current_exe().unwrap();
-        let profile = this_program.ancestors().nth(2).unwrap();
-        profile.join("quipu").into()
+        let mut directories = this_program.ancestors();
+        let profile = directories.find(|it| it.join(".cargo-lock").exists());
+        profile
+            .expect("cargo has built this program")
+            .join("quipu")
+            .into()
     })
 }
 

@@ -73,7 +73,7 @@ struct Program {
 /// Step `readme`: runs the Rust programs of today's manual and of the last release's, and the README's commands. It
 /// uses the output of the step `build`.
 pub(crate) fn check(root: &Path) -> Result<()> {
-    let libraries = rust_tests::libraries(root, &PUBLIC_CRATES)?;
+    let libraries = rust_tests::library_flags(root, &PUBLIC_CRATES)?;
     let mut programs = todays_programs(root)?;
     programs.extend(released_programs(&read(root, LAST_RELEASE)?)?);
 
@@ -86,10 +86,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
             "-o",
             "shop",
         ]);
-        for (name, library) in PUBLIC_CRATES.iter().zip(&libraries) {
-            rustc.arg(format!("--extern={name}={}", library.display()));
-        }
-        run_quietly(rustc.arg("-L").arg(root.join("target/debug/deps")), &[0])?;
+        run_quietly(rustc.args(&libraries), &[0])?;
         Ok(Command::new(directory.join("shop")))
     })?;
 

@@ -26,7 +26,8 @@ pub(super) fn compile(root: &Path, directory: &Path, options: &[&str]) -> Result
     let mut build = cargo(directory);
     build
         .args(["build", "--lib", "--locked", "--target", WASM])
-        .args(options);
+        .args(options)
+        .arg(toolchain::ANY_VERSION);
     // The compiler may differ from the workspace's. In a shared directory, each would invalidate the other's build.
     build
         .arg("--target-dir")

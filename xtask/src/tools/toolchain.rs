@@ -18,6 +18,9 @@ pub(crate) const MACOS: &str = "aarch64-apple-darwin";
 /// The version of conda-forge's compiler. It has the standard library of both targets.
 const VERSION: &str = "1.96.0";
 
+/// The flag with which cargo accepts that compiler, although it is older than the workspace's `rust-version`.
+pub(crate) const ANY_VERSION: &str = "--ignore-rust-version";
+
 /// Returns a compiler that has the standard library of `target`.
 pub(crate) fn find(root: &Path, target: &str) -> Option<PathBuf> {
     let installed = PathBuf::from(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));

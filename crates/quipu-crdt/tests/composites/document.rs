@@ -492,7 +492,7 @@ mod wire {
         let shallow =
             r#"{"a":{"items":[[[0,[[[0,["a@1",1]],0,0]]],{"is":[[["a@1",1],"null"]]}]]}}"#;
         let shallow =
-            postcard::to_allocvec(&from_str::<Document>(shallow).expect("a list")).expect("bytes");
+            postcard::to_vec(&from_str::<Document>(shallow).expect("a list")).expect("bytes");
         assert!(shallow.starts_with(&lists[..3 + item.len()]));
         assert!(postcard::from_bytes::<Document>(&lists).is_err());
     }

@@ -55,7 +55,7 @@ where
         &serde_json::from_str::<quipu_crdt::Causal<S>>(&text).expect("comes back"),
         state
     );
-    let bytes = postcard::to_allocvec(state).expect("serialises");
+    let bytes = postcard::to_vec(state).expect("serialises");
     assert_eq!(
         &postcard::from_bytes::<quipu_crdt::Causal<S>>(&bytes).expect("comes back"),
         state

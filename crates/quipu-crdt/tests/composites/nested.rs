@@ -37,7 +37,7 @@ fn incarnation(number: u64) -> ReplicaId {
 }
 
 fn recoded<T: DeserializeOwned>(state: &impl Serialize) -> T {
-    postcard::from_bytes(&postcard::to_allocvec(state).expect("encodes")).expect("decodes")
+    postcard::from_bytes(&postcard::to_vec(state).expect("encodes")).expect("decodes")
 }
 
 /// Edits the map as a register of snapshots, without claims. Stored maps can have such edits.

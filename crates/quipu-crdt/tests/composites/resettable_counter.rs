@@ -152,7 +152,7 @@ mod wire {
             format!(r#"{{"seen":{{"alice@1":[[1,5]],"bob@1":[[1,1]]}},"alive":{alive}}}"#)
         );
         assert_eq!(from_str::<Counter>(&text).expect("comes back"), state);
-        let bytes = postcard::to_allocvec(&state).expect("serialises");
+        let bytes = postcard::to_vec(&state).expect("serialises");
         let back: Counter = postcard::from_bytes(&bytes).expect("comes back");
         assert_eq!((back.value(), &back), (state.value(), &state));
     }

@@ -6,19 +6,33 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-/// The newest build of the library. Cargo puts it into the directory of this test, which depends on it.
-pub(crate) fn library() -> PathBuf {
+/// The directory `target/PROFILE` of this test, which cargo's lock marks.
+pub(crate) fn profile() -> PathBuf {
     let test = env::current_exe().expect("this test");
-    let files = fs::read_dir(test.parent().expect("a directory"))
-        .expect("readable")
-        .flatten();
+    let profile = test.ancestors().find(|it| it.join(".cargo-lock").exists());
+    profile.expect("cargo has built this test").to_owned()
+}
+
+fn entries(directory: PathBuf) -> impl Iterator<Item = PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path())
+}
+
+/// The directories `build/PACKAGE/HASH/out` of one package, in which cargo keeps its builds.
+fn outputs(package: PathBuf) -> impl Iterator<Item = PathBuf> {
+    entries(package).map(|build| build.join("out"))
+}
+
+/// The newest build of the library.
+pub(crate) fn library() -> PathBuf {
     let is_library = |path: &PathBuf| {
         path.extension().is_some_and(|ending| ending == "rlib")
             && path
                 .file_name()
                 .is_some_and(|name| name.to_string_lossy().starts_with("libquipu_crdt-"))
     };
-    let libraries = files.map(|file| file.path()).filter(is_library);
+    let files = outputs(profile().join("build/quipu-crdt")).flat_map(entries);
+    let libraries = files.filter(is_library);
     libraries
         .max_by_key(|path| path.metadata().and_then(|data| data.modified()).ok())
         .expect("was built")
@@ -38,10 +52,10 @@ fn errors(body: &str) -> String {
         env!("CARGO_TARGET_TMPDIR"),
         std::process::id()
     ));
-    command
-        .arg("-L")
-        .arg(library.parent().expect("a directory"))
-        .arg("--extern");
+    for directory in entries(profile().join("build")).flat_map(outputs) {
+        command.arg("-L").arg(directory);
+    }
+    command.arg("--extern");
     command.arg(format!("quipu_crdt={}", library.display()));
 
     let mut process = command

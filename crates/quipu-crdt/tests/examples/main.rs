@@ -33,8 +33,7 @@ fn blocks(example: &str) -> Vec<String> {
 /// Builds the command that runs an example in `directory`, from the `cargo run` line in its comment. Uses the program
 /// that `cargo test` has built if that is up to date, and `cargo run` otherwise.
 fn command(line: &str, directory: &Path) -> Command {
-    let test = env::current_exe().expect("this test");
-    let profile = test.ancestors().nth(2).expect("target/debug/deps/examples");
+    let profile = hints::profile();
     let example = line.strip_prefix("cargo run --package quipu-crdt --all-features --example ");
     let example = example.unwrap_or_else(|| panic!("{line}"));
     let built = profile.join("examples").join(example);

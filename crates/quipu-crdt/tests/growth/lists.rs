@@ -33,7 +33,7 @@ fn filled(
 }
 
 fn size(doc: &Doc) -> u64 {
-    postcard::to_allocvec(doc).expect("encodes").len() as u64
+    postcard::to_vec(doc).expect("encodes").len() as u64
 }
 
 fn assert_state_is_linear(order: &str, authors: &[&str], at: fn(usize) -> usize) {
@@ -143,7 +143,7 @@ fn deep_paths_at_a_receiver() {
             &["a", "a", "b", "b", "c", "c"],
             |number| number / 2,
             |delta| {
-                deltas.push(postcard::to_allocvec(delta).expect("encodes"));
+                deltas.push(postcard::to_vec(delta).expect("encodes"));
             },
         );
         let mut there = Doc::default();

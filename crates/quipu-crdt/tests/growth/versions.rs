@@ -17,7 +17,7 @@ fn set(elements: u64) -> Set {
 }
 
 fn bytes(value: &impl serde::Serialize) -> u64 {
-    postcard::to_allocvec(value).expect("has a length").len() as u64
+    postcard::to_vec(value).expect("has a length").len() as u64
 }
 
 #[test]

@@ -272,7 +272,7 @@ fn states_of_another_unit_or_scale_are_refused() {
     sum.add(replica("n0"), eur("12.34")).expect("fits");
     let text = serde_json::to_string(&sum).expect("is text");
     assert_eq!(text, r#"{"unit":["EUR",2],"minor":{"n0@1":[1234,0]}}"#);
-    let bytes = postcard::to_allocvec(&sum).expect("is bytes");
+    let bytes = postcard::to_vec(&sum).expect("is bytes");
     assert_eq!(postcard::from_bytes::<AmountCounter<Eur>>(&bytes), Ok(sum));
     assert!(serde_json::from_str::<AmountCounter<Dollar>>(&text).is_err());
     assert!(serde_json::from_str::<AmountCounter<Mill>>(&text).is_err());
@@ -280,7 +280,7 @@ fn states_of_another_unit_or_scale_are_refused() {
     assert!(postcard::from_bytes::<AmountCounter<Mill>>(&bytes).is_err());
 
     let text = r#""-12.30 EUR""#;
-    let bytes = postcard::to_allocvec(&eur("-12.3")).expect("is bytes");
+    let bytes = postcard::to_vec(&eur("-12.3")).expect("is bytes");
     assert_eq!(serde_json::to_string(&eur("-12.3")).expect("is text"), text);
     assert_eq!(
         serde_json::from_str::<Amount<Eur>>(text).expect("comes back"),

@@ -24,7 +24,7 @@ fn assert_estimates_its_registers<const P: u8, const K: u64>(sketch: &HyperLogLo
         (estimate > 0.0, estimate.is_finite()),
         (expected > 0.0, expected.is_finite())
     );
-    let bytes = postcard::to_allocvec(sketch).expect("is bytes");
+    let bytes = postcard::to_vec(sketch).expect("is bytes");
     let decoded: HyperLogLog<P, K> = postcard::from_bytes(&bytes).expect("is a sketch");
     assert_eq!(decoded.estimate().to_bits(), estimate.to_bits());
 }
@@ -197,8 +197,8 @@ fn the_order_of_adding_leaves_no_trace() {
                 && first.difference(&second).is_bottom()
         );
         assert_eq!(hasher.hash_one(&first), hasher.hash_one(&second));
-        let bytes = postcard::to_allocvec(&first).expect("is bytes");
-        assert_eq!(bytes, postcard::to_allocvec(&second).expect("is bytes"));
+        let bytes = postcard::to_vec(&first).expect("is bytes");
+        assert_eq!(bytes, postcard::to_vec(&second).expect("is bytes"));
         assert_eq!(
             postcard::from_bytes::<HyperLogLog<15>>(&bytes).expect("is a sketch"),
             second
@@ -305,7 +305,7 @@ fn states_look_as_documented() {
     // The bytes are the precision, the key, the tag of a list, and two entries. An entry is 64 times the number of
     // skipped registers, plus the rank: 3 * 64 + 1 = 193, and 1 * 64 + 61 = 125.
     assert_eq!(
-        postcard::to_allocvec(&sketch).expect("is bytes"),
+        postcard::to_vec(&sketch).expect("is bytes"),
         [4, 9, 0, 2, 0xc1, 1, 125]
     );
     sketch.add_hash(1 << 58);
@@ -313,11 +313,11 @@ fn states_look_as_documented() {
     packed[0] = 2; // register 0, bits 0 to 5
     packed[2] = 1 << 2; // register 3, bits 18 to 23
     (packed[3], packed[4]) = (61 << 6, 61 >> 2); // register 5, bits 30 to 35
-    let bytes = postcard::to_allocvec(&sketch).expect("is bytes");
+    let bytes = postcard::to_vec(&sketch).expect("is bytes");
     assert_eq!(bytes[..4], [4, 9, 1, 12]);
     assert_eq!(bytes[4..], packed);
     assert_eq!(
-        postcard::to_allocvec(&<HyperLogLog>::default()).expect("is bytes"),
+        postcard::to_vec(&<HyperLogLog>::default()).expect("is bytes"),
         [11, 0, 0, 0]
     );
 }
@@ -328,10 +328,7 @@ fn by_default_all_registers_are_one_and_a_half_kilobytes() {
     (0..10_000).for_each(|element| {
         sketch.add_number(element);
     });
-    assert_eq!(
-        postcard::to_allocvec(&sketch).expect("is bytes").len(),
-        1536 + 5
-    );
+    assert_eq!(postcard::to_vec(&sketch).expect("is bytes").len(), 1536 + 5);
     assert!((<HyperLogLog>::STANDARD_ERROR - 0.022_981).abs() < 1e-6);
     assert!((HyperLogLog::<4>::STANDARD_ERROR - 0.26).abs() < 1e-9);
 }

@@ -162,7 +162,7 @@ impl<S: Set> WithReference<S> {
     }
 
     fn check_wire(&self) {
-        let bytes = postcard::to_allocvec(&self.real).expect("has lengths");
+        let bytes = postcard::to_vec(&self.real).expect("has lengths");
         assert_eq!(
             postcard::from_bytes::<Causal<S>>(&bytes).as_ref(),
             Ok(&self.real)

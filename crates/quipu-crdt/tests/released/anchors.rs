@@ -37,19 +37,19 @@ fn anchors_of_the_first_release_are_read_wherever_they_are() {
         .unwrap();
     let position = |anchor: &Anchor| text.resolve(*anchor, OffsetUnit::Chars);
 
-    let alone = postcard::to_allocvec(&then).unwrap();
+    let alone = postcard::to_vec(&then).unwrap();
     assert_eq!(position(&postcard::from_bytes(&alone).unwrap()), Some(8));
     let json = serde_json::to_string(&(then, now)).unwrap();
     let (then_read, now_read): (Anchor, Anchor) = serde_json::from_str(&json).unwrap();
     assert_eq!((position(&then_read), now_read), (Some(8), now));
 
     // Postcard does not show where an anchor ends. What follows must never be taken for a part of it.
-    let two = postcard::to_allocvec(&(then, then)).unwrap();
+    let two = postcard::to_vec(&(then, then)).unwrap();
     assert!(postcard::from_bytes::<(Anchor, Anchor)>(&two).is_err());
     let Selection { start, end } = postcard::from_bytes(&two).unwrap();
     assert_eq!((position(&start), position(&end)), (Some(8), Some(8)));
     for follows in [0_u8, 1, 5, 200] {
-        let bytes = postcard::to_allocvec(&(then, follows)).unwrap();
+        let bytes = postcard::to_vec(&(then, follows)).unwrap();
         assert!(
             postcard::from_bytes::<(Anchor, u8)>(&bytes).is_err(),
             "{follows}"

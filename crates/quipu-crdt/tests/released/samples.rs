@@ -193,7 +193,7 @@ fn record<S: Subject + Serialize + DeserializeOwned, C: Codec<S>>(
         kind: name.into(),
         history: seed,
         wire: C::encode(state).map(|bytes| hex(&bytes)),
-        postcard: hex(&postcard::to_allocvec(state).expect("a state")),
+        postcard: hex(&postcard::to_vec(state).expect("a state")),
         json: serde_json::to_string(state).expect("a state"),
         read,
     };
@@ -267,7 +267,7 @@ fn record_anchors(name: &'static str, seed: u64) -> Vec<Sample> {
                 kind: name.into(),
                 history: seed,
                 wire: Some(hex(&wire::encode(text))),
-                postcard: hex(&postcard::to_allocvec(&anchor).expect("an anchor")),
+                postcard: hex(&postcard::to_vec(&anchor).expect("an anchor")),
                 json: serde_json::to_string(&anchor).expect("an anchor"),
                 read: resolve(text, anchor),
             });
@@ -346,7 +346,7 @@ fn record_names(name: &'static str, seed: u64) -> Vec<Sample> {
         rng.pick(&[Bias::Left, Bias::Right]),
     );
 
-    let postcard = postcard::to_allocvec(&names);
+    let postcard = postcard::to_vec(&names);
     let json = serde_json::to_string(&names);
     Vec::from([Sample {
         kind: name.into(),

@@ -164,8 +164,8 @@ fn six_changes_in_all_orders_make_one_state() {
 
         assert_eq!(text, whole, "{order:?}");
         assert_eq!(
-            postcard::to_allocvec(&text),
-            postcard::to_allocvec(&whole),
+            postcard::to_vec(&text),
+            postcard::to_vec(&whole),
             "{order:?}"
         );
     }

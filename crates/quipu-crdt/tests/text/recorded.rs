@@ -83,7 +83,7 @@ impl Agent {
         }
         missing.sort_unstable();
         for delta in missing.into_iter().flat_map(|number| &deltas[number]) {
-            let bytes = postcard::to_allocvec(delta).expect("serialises");
+            let bytes = postcard::to_vec(delta).expect("serialises");
             let delta = postcard::from_bytes(&bytes).expect("comes back");
             apply_edits(&mut self.shown, &self.text.apply(&delta, OffsetUnit::Utf16));
         }
@@ -168,12 +168,12 @@ fn full_histories_stay_small() {
         {
             inserted += patch.inserted.len();
             for delta in edit(&mut text, replica(0), patch) {
-                bytes += postcard::to_allocvec(&delta).expect("serialises").len();
+                bytes += postcard::to_vec(&delta).expect("serialises").len();
                 deltas += 1;
             }
         }
 
-        let full = postcard::to_allocvec(&text).expect("serialises");
+        let full = postcard::to_vec(&text).expect("serialises");
         assert!(
             full.len() <= max,
             "{name}: {} bytes instead of at most {max}",
@@ -184,7 +184,7 @@ fn full_histories_stay_small() {
         assert_eq!(back, text);
         assert_eq!(back.to_string(), trace.end);
 
-        let without = postcard::to_allocvec(&text.without_deleted_text()).expect("serialises");
+        let without = postcard::to_vec(&text.without_deleted_text()).expect("serialises");
         assert!(without.len() < full.len());
         let back: Text = postcard::from_bytes(&without).expect("comes back");
         assert_eq!(back, text);

@@ -17,10 +17,10 @@ pub(crate) fn recoded_json(text: &Text) -> Text {
 }
 
 pub(crate) fn recoded_binary(text: &Text) -> Text {
-    let bytes = postcard::to_allocvec(text).expect("serialises");
+    let bytes = postcard::to_vec(text).expect("serialises");
     let back: Text = postcard::from_bytes(&bytes).expect("comes back");
     assert_eq!(
-        postcard::to_allocvec(&back).expect("serialises"),
+        postcard::to_vec(&back).expect("serialises"),
         bytes,
         "one encoding"
     );
@@ -72,8 +72,8 @@ fn decodes_to_usable_text(bytes: &[u8], valid: &Text) -> bool {
     let Ok(text) = postcard::from_bytes::<Text>(bytes) else {
         return false;
     };
-    let back: Text = postcard::from_bytes(&postcard::to_allocvec(&text).expect("serialises"))
-        .expect("comes back");
+    let back: Text =
+        postcard::from_bytes(&postcard::to_vec(&text).expect("serialises")).expect("comes back");
     assert_eq!(back, text);
     assert_eq!(text.clone().joined(&text), text);
     assert!(text.difference(&text).is_bottom());
@@ -100,7 +100,7 @@ fn corrupt_bytes_are_rejected_or_are_a_text() {
     let mut refused = 0;
     let mut taken = 0;
     for text in [&valid, &valid.without_deleted_text(), &delta, &typed, &gone] {
-        let bytes = postcard::to_allocvec(text).expect("serialises");
+        let bytes = postcard::to_vec(text).expect("serialises");
         assert!(decodes_to_usable_text(&bytes, &valid));
         for at in 0..bytes.len() {
             assert!(!decodes_to_usable_text(&bytes[..at], &valid), "cut at {at}");
@@ -130,7 +130,7 @@ fn text_with_an_extreme_compression_ratio_is_stored_uncompressed() {
     let mut text = Text::default();
     text.insert(replica("m"), Offset::Chars(0), &"a".repeat(100_000))
         .expect("at the start");
-    let bytes = postcard::to_allocvec(&text).expect("serialises");
+    let bytes = postcard::to_vec(&text).expect("serialises");
     assert!(bytes.len() > 100_000, "{}", bytes.len());
     assert_eq!(recoded_binary(&text), text);
     let mut varied = Text::default();
@@ -141,7 +141,7 @@ fn text_with_an_extreme_compression_ratio_is_stored_uncompressed() {
     varied
         .insert(replica("m"), Offset::Chars(0), &words)
         .expect("at the start");
-    assert!(postcard::to_allocvec(&varied).expect("serialises").len() < words.len() / 2);
+    assert!(postcard::to_vec(&varied).expect("serialises").len() < words.len() / 2);
 }
 
 #[test]
@@ -154,11 +154,11 @@ fn a_typed_character_takes_few_bytes() {
         .insert(m, Offset::Chars(20_000), "x")
         .expect("within the text");
     let name = "m".len() + 2;
-    assert!(postcard::to_allocvec(&typed).expect("serialises").len() <= name + 12);
+    assert!(postcard::to_vec(&typed).expect("serialises").len() <= name + 12);
     let gone = text
         .delete(m, Offset::Chars(20_000)..Offset::Chars(20_001))
         .expect("within the text");
-    assert!(postcard::to_allocvec(&gone).expect("serialises").len() <= name + 8);
+    assert!(postcard::to_vec(&gone).expect("serialises").len() <= name + 8);
 }
 
 #[test]

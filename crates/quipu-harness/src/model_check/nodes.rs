@@ -203,11 +203,11 @@ impl<'a> Nodes<'a> {
                 }
             }
             Err(Stopped::Unusable(reason)) => return Err(Halt::Unusable(reason)),
-            Err(stopped) => Reaction {
+            Err(crash) => Reaction {
                 history: next,
                 sent: Vec::new(),
                 deadline: None,
-                crash: Some(stopped),
+                crash: Some(crash),
                 stderr,
             },
         };

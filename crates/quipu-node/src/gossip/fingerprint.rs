@@ -25,7 +25,7 @@ pub(super) fn fingerprint<S: Hash>(state: &S) -> u64 {
 /// Returns the fingerprint of a state's serialised bytes. Equal states have equal bytes.
 pub(super) fn fingerprint_of_bytes<S: Serialize>(state: &S) -> u64 {
     // Serialising into memory cannot fail, because every type knows its length in advance.
-    let bytes = postcard::to_allocvec(state).expect("plain data can always be written");
+    let bytes = postcard::to_vec(state).expect("plain data can always be written");
     let mut hasher = Fnv(FNV_OFFSET_BASIS);
     hasher.write(&bytes);
     hasher.finish() >> 1

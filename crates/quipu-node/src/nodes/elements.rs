@@ -68,7 +68,7 @@ impl Elements {
 
     fn persist(&self, cx: &mut Cx<'_>, element: &Value) {
         if self.is_durable {
-            let bytes = postcard::to_allocvec(element).expect("plain data can always be written");
+            let bytes = postcard::to_vec(element).expect("plain data can always be written");
             cx.persist(Record(bytes));
         }
     }

@@ -159,9 +159,11 @@ fn encode<'a, S: Serialize + 'a>(
     mut deltas: impl Iterator<Item = &'a S>,
 ) -> Record {
     // Serialising into memory cannot fail, because every type knows its length in advance.
-    let head = postcard::to_allocvec(&(VERSION, incarnation));
+    let head = postcard::to_vec(&(VERSION, incarnation));
     let content = head.and_then(|head| {
-        deltas.try_fold(head, |content, delta| postcard::to_extend(delta, content))
+        deltas.try_fold(head, |content, delta| {
+            postcard::serialize_with_flavor(delta, content)
+        })
     });
     Record(content.expect("plain data can always be written"))
 }

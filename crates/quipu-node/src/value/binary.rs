@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     fn round_trip(value: &Value) {
-        let bytes = postcard::to_allocvec(value).unwrap();
+        let bytes = postcard::to_vec(value).unwrap();
         assert_eq!(postcard::from_bytes::<Value>(&bytes).unwrap(), *value);
     }
 

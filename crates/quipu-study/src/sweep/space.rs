@@ -68,7 +68,7 @@ fn set_sizes(changes: u64) -> [u64; 2] {
 
     // Two-phase: all elements ever added and all ever removed.
     let elements: Vec<u64> = (0..changes).chain(0..changes.saturating_sub(10)).collect();
-    let naive = postcard::to_allocvec(&elements).map_or(0, |bytes| bytes.len());
+    let naive = postcard::to_vec(&elements).map_or(0, |bytes| bytes.len());
     [wire::encode(&set).len() as u64, naive as u64]
 }
 

@@ -63,13 +63,13 @@ const GO: Tool = Tool {
 const NODE: Tool = Tool {
     name: "node",
     version_arg: "--version",
-    min_version: [18, 0],
+    min_version: [26, 0],
     download_url: "https://nodejs.org",
 };
 const CARGO: Tool = Tool {
     name: "cargo",
     version_arg: "--version",
-    min_version: [1, 85],
+    min_version: [1, 100],
     download_url: "https://rustup.rs",
 };
 const PYTHON: Tool = Tool {

@@ -139,7 +139,7 @@ impl StoreNode {
 
     /// Adds or removes a member. The reply lists the dots of the member after and before the command.
     fn change_member(&mut self, kind: ChangeKind, element: &Value) -> Reply {
-        let Ok(member) = postcard::to_allocvec(element) else {
+        let Ok(member) = postcard::to_vec(element) else {
             return Reply::error(ErrorKind::Malformed, "this element cannot be stored");
         };
 

@@ -433,7 +433,7 @@ fn fetch_content(connection: &mut RemoteConnection) -> io::Result<Content> {
 
     let likes = number(&call("GET likes")?);
     let mut cart = BTreeMap::new();
-    for line in call("HGETALL cart")?.chunks_exact(2) {
+    for line in call("HGETALL cart")?.as_chunks::<2>().0 {
         cart.insert(line[0].clone(), number(&line[1..]));
     }
 

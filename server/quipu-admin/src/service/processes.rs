@@ -174,7 +174,7 @@ pub(super) fn run(
         match start(&plan, index) {
             Ok(process) => processes.push(process),
             Err(error) => {
-                stop_all(processes);
+                let _ = stop_all(processes);
                 return Err(ServiceError::Spawn(error));
             }
         }
@@ -208,7 +208,7 @@ pub(super) fn run(
                     let index = process.index;
                     let reports = process.reader.join().unwrap_or_default();
                     if reports.is_refused {
-                        stop_all(unchecked.chain(processes).collect());
+                        let _ = stop_all(unchecked.chain(processes).collect());
                         return Ok(code_of(status));
                     }
                     if let Some(ranges) = reports.ranges {

@@ -158,7 +158,7 @@ fn pattern(prefix: &[u8]) -> Vec<u8> {
             vec![*byte]
         }
     };
-    prefix.iter().flat_map(escape).chain([b'*']).collect()
+    prefix.iter().flat_map(escape).chain(*b"*").collect()
 }
 
 #[cfg(test)]

@@ -229,7 +229,7 @@ impl Keyring {
         let copy = |key: &Key| {
             let mut nonce = [0; NONCE_LEN];
             fill_random(&mut nonce).ok()?;
-            let mut bytes = postcard::to_allocvec(self).ok()?;
+            let mut bytes = postcard::to_vec(self).ok()?;
             let unique = Nonce::assume_unique_for_key(nonce);
             key.cipher()?
                 .seal_in_place_append_tag(unique, Aad::empty(), &mut bytes)
@@ -245,7 +245,7 @@ impl Keyring {
                 .map(|(key, _)| key.revocation())
                 .collect(),
         };
-        postcard::to_allocvec(&record).ok()
+        postcard::to_vec(&record).ok()
     }
 
     fn has_retired(&self, key: &Key) -> bool {

@@ -33,7 +33,7 @@ pub(crate) struct FrameQueue {
 impl FrameQueue {
     /// Queues a message. Fails if it is too large for a frame.
     pub(crate) fn push(&self, message: &impl Serialize) -> io::Result<()> {
-        let message = postcard::to_allocvec(message).map_err(io::Error::other)?;
+        let message = postcard::to_vec(message).map_err(io::Error::other)?;
         u32::try_from(message.len()).map_err(io::Error::other)?;
 
         self.waiting.replace(frame(self.waiting.take(), &message)?);

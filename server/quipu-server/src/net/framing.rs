@@ -23,7 +23,7 @@ pub(crate) async fn send(
     writer: &mut (impl AsyncWrite + Unpin),
     message: &impl Serialize,
 ) -> io::Result<()> {
-    let message = postcard::to_allocvec(message).map_err(io::Error::other)?;
+    let message = postcard::to_vec(message).map_err(io::Error::other)?;
     writer.write_all(&frame(Vec::new(), &message)?).await?;
     writer.flush().await
 }

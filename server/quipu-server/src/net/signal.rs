@@ -77,6 +77,7 @@ impl<'a> Signal<'a> {
     /// Appends the encoded signal to other bytes.
     pub(crate) fn append_to(&self, mut bytes: Vec<u8>) -> Vec<u8> {
         bytes.push(TAG);
-        postcard::to_extend(self, bytes).expect("a signal has no part that cannot be encoded")
+        postcard::serialize_with_flavor(self, bytes)
+            .expect("a signal has no part that cannot be encoded")
     }
 }

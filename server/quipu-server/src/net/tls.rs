@@ -254,6 +254,10 @@ fn digest(tls: &Tls) -> [u8; 32] {
     hash.finalize().into()
 }
 
+#[expect(
+    deprecated,
+    reason = "the post-quantum provider, aws-lc, takes far longer to compile"
+)]
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

@@ -138,7 +138,8 @@ impl BatchSender<'_> {
             };
             self.number += 1;
 
-            let message = postcard::to_extend(&batch, vec![TAG]).map_err(failed(FAILED))?;
+            let message =
+                postcard::serialize_with_flavor(&batch, vec![TAG]).map_err(failed(FAILED))?;
             if !self.send(vec![message]).await? {
                 return Ok(false);
             }

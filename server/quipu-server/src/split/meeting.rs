@@ -464,7 +464,7 @@ impl Meeting<'_> {
         let Some(store) = self.store else {
             return Ok(());
         };
-        let bytes = postcard::to_allocvec(message)
+        let bytes = postcard::to_vec(message)
             .map_err(|error| NatsError::new(format!("{FAILED}: {error}")))?;
         let sent = async {
             store.publish(bytes).await.map_err(failed(FAILED))?;

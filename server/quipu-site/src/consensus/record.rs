@@ -48,7 +48,7 @@ impl RaftRecord {
     }
 
     pub(super) fn encode(&self) -> Rope {
-        let bytes = postcard::to_extend(self, Vec::with_capacity(128));
+        let bytes = postcard::serialize_with_flavor(self, Vec::with_capacity(128));
         bytes
             .expect("a record has no part that cannot be encoded")
             .into()

@@ -40,7 +40,7 @@ pub fn write_absences(files: &impl Files, absences: &Absences) -> io::Result<()>
         .map(|(name, since)| (name.as_str(), since))
         .collect();
     replace_with(files, NAME, |file| {
-        let content = postcard::to_extend(&(file.mark()?, absences), Vec::new());
+        let content = postcard::to_vec(&(file.mark()?, absences));
         Ok(record(&content.expect("names and numbers can be encoded")))
     })
 }

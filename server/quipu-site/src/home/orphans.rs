@@ -41,7 +41,7 @@ impl Orphans {
                 .insert((incarnation, serial), task.clone());
         }
 
-        let bytes = postcard::to_extend(&all, vec![ENCODING])
+        let bytes = postcard::serialize_with_flavor(&all, vec![ENCODING])
             .expect("a task has no part that cannot be encoded");
         (!all.is_empty()).then_some(bytes)
     }

@@ -334,7 +334,7 @@ impl Requests {
         .encode();
         if home.as_str() == ELECTED && !previews.is_empty() {
             // The encoding of an existing message never changes, so the digests are appended after it.
-            message.extend(postcard::to_extend(&previews, Vec::new()).unwrap_or_default());
+            message.extend(postcard::to_vec(&previews).unwrap_or_default());
         }
         cx.out.push(Effect::Send(home, message.into()));
     }

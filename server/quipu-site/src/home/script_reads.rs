@@ -93,7 +93,7 @@ impl ReadList {
 
     /// Writes the reply to `QUIPU.READS`. It is null if there are too many reads.
     pub(super) fn write(&self, out: &mut dyn Output) {
-        match postcard::to_allocvec(&self.reads) {
+        match postcard::to_vec(&self.reads) {
             Ok(list) if self.bytes <= MAX_LIST => out.bulk(&list),
             _ => out.null(),
         }

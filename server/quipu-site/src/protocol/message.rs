@@ -276,14 +276,16 @@ impl<'a> Message<'a> {
             _ => 48,
         };
         let room = Vec::with_capacity(content + 16);
-        postcard::to_extend(self, room).expect("a message has no part that cannot be encoded")
+        postcard::serialize_with_flavor(self, room)
+            .expect("a message has no part that cannot be encoded")
     }
 }
 
 /// Encodes a variant whose only field is a byte string. `kind` is its index in [`Message`].
 fn encode_bytes(kind: u8, bytes: &Rope) -> Rope {
     let room = Vec::with_capacity(bytes.owned_len() + 16);
-    let head = postcard::to_extend(&(kind, bytes.len()), room).expect("numbers can be encoded");
+    let head = postcard::serialize_with_flavor(&(kind, bytes.len()), room)
+        .expect("numbers can be encoded");
     let mut message = Rope::from(head);
     message.append(bytes);
     message
@@ -366,7 +368,7 @@ impl Hello {
 
     /// Encodes the message.
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = postcard::to_extend(self, vec![Self::BEGIN])
+        let mut bytes = postcard::serialize_with_flavor(self, vec![Self::BEGIN])
             .expect("a hello has no part that cannot be encoded");
         bytes.extend([self.formats.0, self.formats.1]);
         bytes.extend(self.directory.to_le_bytes());
@@ -379,7 +381,7 @@ impl Hello {
             bytes.push(self.role as u8);
         }
         if let Some(name) = &self.long_name {
-            bytes = postcard::to_extend(name, bytes).expect("a text can be encoded");
+            postcard::to_extend(name, &mut bytes).expect("a text can be encoded");
         }
         bytes
     }

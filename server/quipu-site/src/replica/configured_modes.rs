@@ -45,7 +45,7 @@ pub(crate) fn record(store: &mut Store, modes: &[(Vec<u8>, Mode)]) {
         return store.remove_reserved(&field);
     }
 
-    let value = postcard::to_allocvec(&by_prefix(modes)).expect("any modes can be encoded");
+    let value = postcard::to_vec(&by_prefix(modes)).expect("any modes can be encoded");
     let is_member = store.reserved_field(&field[FIELD.len()..]).is_some();
     if is_member && store.reserved_field(&field).as_deref() != Some(&value[..]) {
         store.write_reserved(&field, &value);

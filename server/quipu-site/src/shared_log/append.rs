@@ -201,7 +201,7 @@ impl SharedLog {
                 .as_ref()
                 .map(|(position, version)| (*position, Bytes::new(version))),
         };
-        let head = postcard::to_allocvec(&head).expect("a head can be encoded");
+        let head = postcard::to_vec(&head).expect("a head can be encoded");
 
         self.appender.outgoing.begin([&head, frames].concat());
         self.appender.pending = Some(PendingPayload {

@@ -168,8 +168,7 @@ impl Incoming {
 
 /// Appends a frame to the frames of a payload, or of a snapshot's tail.
 pub(super) fn push_frame(frames: &mut Vec<u8>, frame: &Frame) {
-    *frames = postcard::to_extend(Bytes::new(&frame.bytes), std::mem::take(frames))
-        .expect("bytes can be encoded");
+    postcard::to_extend(Bytes::new(&frame.bytes), frames).expect("bytes can be encoded");
 }
 
 /// Removes the first of the frames that [`push_frame`] has encoded.

@@ -198,7 +198,7 @@ impl Saver {
                     version: Bytes::new(&version),
                 };
                 (
-                    postcard::to_allocvec(&title).expect("a title can be encoded"),
+                    postcard::to_vec(&title).expect("a title can be encoded"),
                     SaveStep::Head,
                 )
             }

@@ -1,5 +1,6 @@
 //! A byte buffer made of several pieces, which shares the large pieces instead of copying them.
 
+use std::convert::Infallible;
 use std::ops::Deref;
 use std::sync::OnceLock;
 
@@ -311,15 +312,17 @@ struct RopeFlavor<'a>(&'a mut Rope);
 
 impl Flavor for RopeFlavor<'_> {
     type Output = ();
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         self.0.tail.push(byte);
         Ok(())
     }
 
     #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         match bytes {
             // Most tags and lengths are one byte, which needs no call of `memcpy`.
             [byte] => self.0.tail.push(*byte),
@@ -329,7 +332,7 @@ impl Flavor for RopeFlavor<'_> {
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<()> {
+    fn finalize(self) -> Result<(), Infallible> {
         Ok(())
     }
 }
@@ -399,6 +402,6 @@ mod tests {
             rope.pieces(0)
                 .any(|piece| piece.as_ptr() == input[10..].as_ptr())
         );
-        assert!(*rope == postcard::to_allocvec(&value).unwrap());
+        assert!(*rope == postcard::to_vec(&value).unwrap());
     }
 }

@@ -210,6 +210,6 @@ mod tests {
     fn a_day_of_500_changes_a_second_takes_a_megabyte() {
         let mut list = Intervals::default();
         list.extend((0..86_400_000 / INTERVAL).map(|at| (100 * at, INTERVAL * at)));
-        assert!(postcard::to_allocvec(&list).unwrap().len() < 1_000_000);
+        assert!(postcard::to_vec(&list).unwrap().len() < 1_000_000);
     }
 }

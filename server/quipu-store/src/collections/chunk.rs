@@ -313,7 +313,7 @@ impl<S: SimplePosition> Element<'static, S> {
 
     fn of_general(general: &GeneralElement<'_, S::Position>) -> Self {
         let bytes =
-            postcard::to_allocvec(general).expect("an element has no part that cannot be encoded");
+            postcard::to_vec(general).expect("an element has no part that cannot be encoded");
         Self::General(Cow::Owned(bytes))
     }
 }

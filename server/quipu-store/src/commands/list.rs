@@ -45,7 +45,7 @@ struct Popped {
 impl Popped {
     fn new(element: Element<'_, Step>, keeps_position: bool) -> Self {
         let position = keeps_position
-            .then(|| postcard::to_allocvec(&element.position()).ok())
+            .then(|| postcard::to_vec(&element.position()).ok())
             .flatten();
         Self {
             position,

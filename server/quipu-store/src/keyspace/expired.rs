@@ -212,7 +212,7 @@ impl Object {
         if let Some(expired) = &mut self.expired {
             let mut others = &mut expired.content.parts;
             if self.expiries.write_times(env.history).at(author.dot) < expired.until {
-                std::mem::swap(&mut parts, &mut others);
+                (parts, others) = (others, parts);
             }
             remove_members(others, members, author);
         }

@@ -227,9 +227,7 @@ impl Recording {
             self.1 = Capacity::Exceeded;
             return;
         }
-        let bytes = std::mem::take(&mut self.0);
-        self.0 =
-            postcard::to_extend(part, bytes).expect("a reply has no part that cannot be encoded");
+        postcard::to_extend(part, &mut self.0).expect("a reply has no part that cannot be encoded");
     }
 }
 

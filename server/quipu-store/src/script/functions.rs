@@ -173,7 +173,7 @@ fn check_functions(store: &Store, new: &[(String, Library)]) -> Result {
 /// Writes libraries into the reserved key, and resets their variables at this site.
 fn store_libraries(store: &mut Store, libraries: &[(String, Library)]) -> Result {
     for (name, library) in libraries {
-        let value = postcard::to_allocvec(library).map_err(|_| ErrorReply::SYNTAX)?;
+        let value = postcard::to_vec(library).map_err(|_| ErrorReply::SYNTAX)?;
         set_shared_field(
             store,
             &[LIBRARY_FIELD, name.as_bytes()].concat(),

@@ -107,7 +107,7 @@ impl Store {
         let Some(standing) = standing else {
             return self.remove_reserved(&field_of(site));
         };
-        let value = postcard::to_extend(&standing, Vec::new()).expect("a vector has room");
+        let value = postcard::to_vec(&standing).expect("a vector has room");
         self.write_reserved(&field_of(site), &value);
     }
 

@@ -52,7 +52,7 @@ impl Parking {
 
     fn record(self, store: &mut Store) {
         if self != Self::recorded(store) {
-            let value = postcard::to_extend(&(self.directory, self.log), Vec::new());
+            let value = postcard::to_vec(&(self.directory, self.log));
             store.write_reserved(FIELD, &value.expect("numbers can be encoded"));
         }
     }

@@ -149,7 +149,7 @@ impl Store {
         let needed = &all[expelled.unwrap_or(0)..];
 
         if self.predecessors(site) != needed {
-            let value = postcard::to_extend(needed, Vec::new()).expect("a vector has room");
+            let value = postcard::to_vec(needed).expect("a vector has room");
             self.write_reserved(&field_of(site), &value);
         }
     }

@@ -49,7 +49,7 @@ struct Tombstone<'a> {
 
 impl Tombstone<'_> {
     fn appended_to(&self, bytes: Vec<u8>) -> Vec<u8> {
-        postcard::to_extend(self, bytes).expect("a vector has room")
+        postcard::serialize_with_flavor(self, bytes).expect("a vector has room")
     }
 }
 
@@ -77,7 +77,7 @@ impl Batch {
         self.decode().all(|tombstone| tombstone.is_ok())
     }
 
-    fn decode(&self) -> impl Iterator<Item = postcard::Result<Tombstone<'_>>> {
+    fn decode(&self) -> impl Iterator<Item = Result<Tombstone<'_>, Malformed>> {
         let Some((key, until)) = self.packed else {
             return Either::Small(decode_all(&self.bytes));
         };
@@ -439,8 +439,10 @@ impl Store {
     }
 }
 
+type Malformed = postcard::DeserializerError<postcard::UnexpectedEnd, std::convert::Infallible>;
+
 /// Decodes consecutive tombstones, up to the end of the bytes or the first error.
-fn decode_all(mut rest: &[u8]) -> impl Iterator<Item = postcard::Result<Tombstone<'_>>> {
+fn decode_all(mut rest: &[u8]) -> impl Iterator<Item = Result<Tombstone<'_>, Malformed>> {
     std::iter::from_fn(move || {
         let bytes = Some(std::mem::take(&mut rest)).filter(|bytes| !bytes.is_empty())?;
         Some(postcard::take_from_bytes(bytes).map(|(tombstone, after)| {

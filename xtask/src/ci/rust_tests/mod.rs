@@ -6,6 +6,7 @@ pub(crate) mod groups;
 pub(crate) mod ignored;
 pub(crate) mod times;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -41,8 +42,8 @@ pub(crate) fn build(root: &Path) -> Result<()> {
     run(cargo_test(root).args(["--no-run", "--locked"]))
 }
 
-/// The paths of libraries that the step `build` has compiled, in the order of their names.
-pub(crate) fn libraries(root: &Path, names: &[&str]) -> Result<Vec<PathBuf>> {
+/// The flags with which rustc links these libraries, as the step `build` has compiled them.
+pub(crate) fn library_flags(root: &Path, names: &[&str]) -> Result<Vec<String>> {
     let files = compiled_files(cargo_test(root).args(["--no-run", "--quiet"]))?;
     let find = |name: &&str| {
         let is_library = |path: &&PathBuf| {
@@ -52,10 +53,16 @@ pub(crate) fn libraries(root: &Path, names: &[&str]) -> Result<Vec<PathBuf>> {
                     .extension()
                     .is_some_and(|extension| extension == "rlib")
         };
-        let library = files.iter().find(is_library).cloned();
-        library.with_context(|| format!("cargo has not built {name}"))
+        let library = files.iter().find(is_library);
+        let library = library.with_context(|| format!("cargo has not built {name}"))?;
+        Ok(format!("--extern={name}={}", library.display()))
     };
-    names.iter().map(find).collect()
+
+    // Each dependency has a directory of its own.
+    let directories: BTreeSet<_> = files.iter().filter_map(|file| file.parent()).collect();
+    let search = |directory: &Path| Ok(format!("-Ldependency={}", directory.display()));
+    let search_paths = directories.into_iter().map(search);
+    names.iter().map(find).chain(search_paths).collect()
 }
 
 /// Runs a group's tests, except those that lack a tool or belong to another step.

@@ -311,7 +311,7 @@ impl Segment {
             u128::from(self.way.steps) << 64 | u128::from(sides),
         ];
         let mut bytes = [0; 16 * 5];
-        for (part, word) in bytes.chunks_exact_mut(16).zip(words) {
+        for (part, word) in bytes.as_chunks_mut::<16>().0.iter_mut().zip(words) {
             part.copy_from_slice(&word.to_le_bytes());
         }
         xxh3_128(&bytes)

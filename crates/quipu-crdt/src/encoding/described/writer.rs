@@ -2,7 +2,6 @@
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use core::mem;
 
 use serde::{Serialize, Serializer, ser};
 
@@ -31,9 +30,7 @@ struct Writer {
 impl Writer {
     fn scalar(&mut self, tag: u8, value: impl Serialize) -> Result {
         self.bytes.push(tag);
-        self.bytes =
-            postcard::to_extend(&value, mem::take(&mut self.bytes)).map_err(EncodeError::new)?;
-        Ok(())
+        postcard::to_extend(&value, &mut self.bytes).map_err(EncodeError::new)
     }
 
     /// Writes the name of a field or a variant.

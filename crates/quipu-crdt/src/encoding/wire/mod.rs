@@ -255,7 +255,7 @@ pub fn try_encode<T: Encoded>(state: &T) -> Result<Vec<u8>, EncodeError> {
         bytes[0] = DESCRIBED;
         return described::append(state, bytes);
     }
-    postcard::to_extend(state, bytes)
+    postcard::serialize_with_flavor(state, bytes)
         .map_err(|_| EncodeError::new("the `Serialize` of a value has failed"))
 }
 
@@ -690,5 +690,5 @@ impl<U: Unit> Encoded for AmountCounter<U> {
 
 /// Encodes a value with postcard, without a version or kinds in front.
 pub(crate) fn bytes_of(parameters: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(parameters).expect("numbers and text are always written")
+    postcard::to_vec(parameters).expect("numbers and text are always written")
 }

@@ -59,8 +59,7 @@ fn one_short_run_uses_the_delta_encoding_however_it_is_stored() {
             (&whole.repr, &delta.repr),
             (Repr::Full(_), Repr::Delta(_))
         ));
-        let [bytes, same] =
-            [whole, delta].map(|text| postcard::to_allocvec(&text).expect("serialises"));
+        let [bytes, same] = [whole, delta].map(|text| postcard::to_vec(&text).expect("serialises"));
         assert_eq!(bytes, same);
         let length = if len < 100 { 1 } else { 2 };
         assert_eq!(bytes[length] & delta::FULL == 0, is_delta);

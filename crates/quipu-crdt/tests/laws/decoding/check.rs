@@ -164,7 +164,7 @@ fn from_binary<T: Lattice + Encoded>(bytes: &[u8]) -> Option<T> {
 fn from_saved(bytes: &[u8]) -> Option<Text> {
     let mut saved = envelope::<Text>();
     // The length includes the tag of the saved format, 3, and the 8 bytes of the checksum.
-    let length = postcard::to_allocvec(&(bytes.len() + 9)).expect("a number is always written");
+    let length = postcard::to_vec(&(bytes.len() + 9)).expect("a number is always written");
     saved.extend(
         length
             .into_iter()

@@ -195,7 +195,7 @@ impl Failure {
         let mut checked = check(&options, &run.history, &run.faults);
         let goal = self.missed_goal(&checked, mark);
         // The checker's own sentence says it already.
-        let sentence = Some(goal.measured.clone()).filter(|_| self.violation != Violation::Wrong);
+        let sentence = (self.violation != Violation::Wrong).then(|| goal.measured.clone());
         checked.apply_goals(vec![goal]);
         for finding in &mut checked.findings {
             match finding.name {

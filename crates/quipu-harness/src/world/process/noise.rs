@@ -66,7 +66,7 @@ mod tests {
             r#"2023/11/14 22:13:20 Sent {"src":"n0","dest":"c6","body":{"type":"add_ok"}}"#,
             "[2023-11-14T22:13:20Z \u{1b}[34mINFO \u{1b}[0m maelstrom::runtime] Sent {\"body\":{\"type\":\"x\"}}",
             r#"Received {:src=>"c6", :body=>{:type=>"add"}}"#,
-            r#"n0 -> n1: {'type': 'read'}"#,
+            r"n0 -> n1: {'type': 'read'}",
         ] {
             assert_eq!(cleaned(line), None, "{line}");
         }

@@ -27,7 +27,7 @@ impl ReadFloor {
     pub(super) fn raise(&mut self, cx: &mut Cx<'_>, state: &PnCounter) {
         if self.0 != *state {
             self.0.clone_from(state);
-            let bytes = postcard::to_extend(state, HEADER.to_vec());
+            let bytes = postcard::serialize_with_flavor(state, HEADER.to_vec());
             cx.persist(Record(bytes.expect("plain data can always be written")));
         }
     }

@@ -18,7 +18,10 @@ pub(super) const TIMEOUT: Duration = Duration::from_mins(1);
 /// The example's program. `cargo test` builds it, unless it is told to build only one test.
 static PROGRAM: LazyLock<PathBuf> = LazyLock::new(|| {
     let test = env::current_exe().unwrap();
-    let program = test.ancestors().nth(2).unwrap().join("examples/service");
+    // Cargo's lock marks `target/PROFILE`.
+    let profile = test.ancestors().find(|it| it.join(".cargo-lock").exists());
+    let profile = profile.unwrap();
+    let program = profile.join("examples/service");
 
     let modified = |path: &Path| path.metadata().and_then(|file| file.modified()).ok();
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -29,7 +32,7 @@ static PROGRAM: LazyLock<PathBuf> = LazyLock::new(|| {
         return program;
     }
 
-    let target = test.ancestors().nth(3).unwrap();
+    let target = profile.parent().unwrap();
     let mut cargo = Command::new(env!("CARGO"));
     cargo
         .args([

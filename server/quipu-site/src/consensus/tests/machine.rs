@@ -166,7 +166,7 @@ impl RaftHost for Machine {
         self.outbox.push((
             to,
             message.is_entries(),
-            postcard::to_allocvec(&message).unwrap(),
+            postcard::to_vec(&message).unwrap(),
         ));
     }
 

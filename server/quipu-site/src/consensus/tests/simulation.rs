@@ -135,7 +135,7 @@ fn corrupt(bytes: &[u8], rng: &mut Rng) -> Vec<u8> {
         1 => {
             _ = bytes.splice(
                 at..=at,
-                postcard::to_allocvec(&(u64::MAX - rng.u64(..2))).unwrap(),
+                postcard::to_vec(&(u64::MAX - rng.u64(..2))).unwrap(),
             );
         }
         2 => bytes[at] = rng.u8(..),

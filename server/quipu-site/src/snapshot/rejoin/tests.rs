@@ -72,12 +72,12 @@ fn sites_that_forgot_each_other_rejoin_with_all_their_writes() {
         let mut increments = cluster.run(20, |_, _| true, true);
         cluster.run(20, |_, _| true, false);
         increments += cluster.run(10, HALVES, true);
-        for at in 0..count {
+        for (at, site) in cluster.sites.iter_mut().enumerate() {
             for other in (0..count).filter(|other| !HALVES(at, *other)) {
-                cluster.sites[at].forget(NAMES[other]).unwrap();
+                site.forget(NAMES[other]).unwrap();
             }
-            cluster.sites[at].call(&format!("DEL paris{at}"));
-            cluster.sites[at].call(&format!("SADD set {at}"));
+            site.call(&format!("DEL paris{at}"));
+            site.call(&format!("SADD set {at}"));
         }
         cluster.run(20, HALVES, false);
         for host in &mut cluster.sites {

@@ -170,7 +170,7 @@ fn check_generation(store: &Store, key: &[u8], known: &[u8]) -> Result {
 /// Returns the string that identifies a key's generations to clients. It is in hex, because the name of a site can be
 /// any text.
 fn generation_name(creations: &[Creation]) -> String {
-    let bytes = postcard::to_allocvec(creations).expect("ids and numbers can always be encoded");
+    let bytes = postcard::to_vec(creations).expect("ids and numbers can always be encoded");
     hex::encode(bytes)
 }
 

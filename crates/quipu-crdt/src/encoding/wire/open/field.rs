@@ -154,7 +154,7 @@ fn element_hashes<T: Serialize + DeserializeOwned + Clone + Ord>(
 /// Encodes an application's value, so that different values have different bytes.
 fn value_bytes<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, EncodeError> {
     if is_plain::<T>() {
-        postcard::to_allocvec(value).map_err(EncodeError::new)
+        postcard::to_vec(value).map_err(EncodeError::new)
     } else {
         described::append(value, Vec::new())
     }

@@ -213,7 +213,7 @@ pub fn converter<T: OpenStruct>(stored: &mut &[u8], kind: Kind) -> Option<Conver
 
     let fields = convert::fields(stored, T::PARTS)?;
     Some(convert::opened(fields, T::NAMES, |input, output| {
-        output.extend(postcard::to_allocvec(&T::from_positional(input)?).ok()?);
+        output.extend(postcard::to_vec(&T::from_positional(input)?).ok()?);
         Some(())
     }))
 }

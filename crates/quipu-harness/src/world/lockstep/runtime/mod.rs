@@ -274,7 +274,7 @@ impl Runtime {
     fn wasi(cache: &Cache, module: Invocation, name: &str) -> Result<Self, RuntimeError> {
         let node = find_tool(
             "node",
-            "Node.js 18 or later, which runs the WebAssembly module",
+            "Node.js 26 or later, which runs the WebAssembly module",
         )?;
         let fingerprint = fingerprint_of(&module.executable)?;
 

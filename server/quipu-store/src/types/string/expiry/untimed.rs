@@ -49,8 +49,7 @@ impl UntimedExpiry {
         };
         field.take_all(|write| is_seen(author, write.dot) && is_replaced(write));
 
-        let bytes =
-            postcard::to_allocvec(self).expect("an expiry has no part that cannot be encoded");
+        let bytes = postcard::to_vec(self).expect("an expiry has no part that cannot be encoded");
         field.insert(new_annotation(AnnotationKind::Untimed, author.dot, bytes));
         if let Some(more) = &mut field.more {
             more.writes.shrink_to_fit();
