@@ -26,7 +26,13 @@ pub(super) fn sentence(text: &Text<'_>) -> Option<&'static str> {
         None => (&text.failed_run()?.run, Breakdown::WrongReply),
     };
     let is_searched = grade.counterexample().is_some();
-    let is_checked = text.checks_of_failure()?.maelstrom != Validity::Valid;
+    let checked = text.checks_of_failure()?;
+    // An error or a malformed reply can fail a short execution, but is only one of thousands in the official test.
+    let is_checked = if is_searched {
+        checked.workload().validity == Validity::Invalid
+    } else {
+        checked.maelstrom != Validity::Valid
+    };
     let is_rare = is_searched && run.history.len() > MAX_LIKELY_OPERATIONS;
     let can_occur = !has_kill(run) && !is_rare && !needs_more_clients(official, run);
 

@@ -10,6 +10,7 @@ let count = 0;
 /** The adds of one node wait for each other. */
 let queue = Promise.resolve();
 
+// eslint-disable-next-line no-unused-vars -- the runtime calls it
 async function node(event, cx) {
   switch (event.type) {
     case "start":
