@@ -49,9 +49,12 @@ export class MemoryLimit extends Error {
   }
 }
 
-/** Begins a run: all of its memory is free again. */
-export function freeMemory() {
-  left = VALUES_MAX;
+/**
+ * Begins a run: all of its memory is free again. The count includes garbage, of which a simple node makes much in a large scene.
+ * @param {boolean} [isTrusted] true if the node has passed its test runs, which stop one that grows without end
+ */
+export function freeMemory(isTrusted) {
+  left = isTrusted ? 50 * VALUES_MAX : VALUES_MAX;
 }
 
 /**

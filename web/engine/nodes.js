@@ -58,6 +58,7 @@ export class Nodes {
   #program;
   #watches;
   #forgets;
+  #isTrusted;
   /** The number of clusters that have started. The output of the first one is kept. */
   #clusters = 0;
   #members = new Map();
@@ -69,9 +70,10 @@ export class Nodes {
 
   /**
    * `program` creates members; see `runtime.js`. With `watches`, the memory of each node is recorded. With `forgets`, an
-   * error ends only the cluster in which it happens.
+   * error ends only the cluster in which it happens. `isTrusted` raises the limit on memory; see `guard.js`.
    */
-  constructor(program, { watches = false, forgets = false } = {}) {
+  constructor(program, { watches = false, forgets = false, isTrusted = false } = {}) {
+    this.#isTrusted = isTrusted;
     this.#forgets = forgets;
     this.#program = watches ? attributing(program) : program;
     this.#watches = watches;
@@ -99,7 +101,7 @@ export class Nodes {
   start(node, now, place, count, seed, recovered) {
     const names = Array.from({ length: count }, (_, index) => `n${index}`);
     const me = names[place];
-    if (now === 0) freeMemory();
+    if (now === 0) freeMemory(this.#isTrusted);
     if (now === 0 && place === 0) {
       this.#clusters += 1;
       if (this.#forgets) this.forgetError();

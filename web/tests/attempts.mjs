@@ -2,6 +2,7 @@
 // Nodes that learners and jokers try: for each task some that must fail it, and some unusual ones that must solve it.
 
 import { readTasks } from "../site/tasks.mjs";
+import { boundedNodes } from "./bounded.mjs";
 
 /**
  * @typedef {object} Attempt
@@ -556,6 +557,7 @@ function between(low = "0", high = "9", cx) {
   ["three-laws", "breaks a tie as a dictionary does", changed("three-laws/solution", ["b.text > a.text", "b.text.localeCompare(a.text) > 0"])],
   ["locks", "keeps all stored counters under one key", changed("locks/solution", ["read(counter", 'read("sum"'], ["write(counter", 'write("sum"'], ["cas(counter", 'cas("sum"']),
     /also shows in the counter `invoices`/],
+  ...boundedNodes(changed),
 ];
 
 /**

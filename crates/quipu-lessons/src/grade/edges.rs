@@ -16,6 +16,7 @@ use super::SubjectError;
 use super::scene::{Action, Link};
 use super::session::{Deviation, Session};
 use super::stage::{LATENCY, Stage, add};
+use super::updates::{delete, element, insert, item, remove_item};
 
 /// The difference between two clocks, and the length of an absence. It is longer than a session waits for a value.
 const MINUTES: u64 = 2;
@@ -61,7 +62,7 @@ pub(super) fn skewed_clocks(stage: &Stage<'_>) -> Reason {
 /// Catches tombstones that expire: the last node misses a removal, and returns after all clocks have leapt ahead.
 pub(super) fn long_absence(stage: &Stage<'_>) -> Reason {
     let updates = match stage.options.workload {
-        Workload::Text => vec![(insert(0, "ab"), json!("ab")), (delete(0), json!("b"))],
+        Workload::Text => vec![(insert(0, "ab"), json!("ab")), (delete(0, 1), json!("b"))],
         workload => dependent_updates(workload),
     };
     let (removal, expected) = &updates[1];
@@ -120,7 +121,7 @@ pub(super) fn similar_values(stage: &Stage<'_>) -> Reason {
         Workload::Text => vec![
             (insert(0, "aa"), json!("aa")),
             (insert(1, "A a"), json!("aA aa")),
-            (delete(0), json!("A aa")),
+            (delete(0, 1), json!("A aa")),
         ],
         _ => return Ok(None),
     };
@@ -313,7 +314,7 @@ impl Typing {
 }
 
 /// Quotes a wrong text and the expected one around their first difference.
-fn difference(shown: &Json, expected: &str) -> String {
+pub(super) fn difference(shown: &Json, expected: &str) -> String {
     let shown = shown.as_str().unwrap_or_default();
     let common = shown
         .chars()
@@ -386,7 +387,7 @@ fn dependent_updates(workload: Workload) -> Vec<Update> {
             (insert(1, "b"), json!("abc")),
             (insert(0, "x"), json!("xabc")),
             (insert(4, "y"), json!("xabcy")),
-            (delete(4), json!("xabc")),
+            (delete(4, 1), json!("xabc")),
         ],
         Workload::PnCounter => vec![(add(1), json!(1)), (add(-3), json!(-2)), (add(2), json!(0))],
         _ => vec![(add(1), json!(1)), (add(2), json!(3)), (add(4), json!(7))],
@@ -397,26 +398,6 @@ fn quoted(value: &Json) -> String {
     format!("`{}`", printable(&value.to_string(), 160))
 }
 
-fn element(kind: &str, element: &Json) -> Json {
-    json!({ "type": kind, "element": element })
-}
-
-fn item(kind: &str, product: &str, quantity: u64) -> Json {
-    json!({ "type": kind, "product": product, "quantity": quantity })
-}
-
-fn remove_item(product: &str) -> Json {
-    json!({ "type": "remove_item", "product": product })
-}
-
 fn write(value: i64) -> Update {
     (json!({ "type": "write", "value": value }), json!([value]))
-}
-
-fn insert(position: usize, text: &str) -> Json {
-    json!({ "type": "insert", "position": position, "text": text })
-}
-
-fn delete(position: usize) -> Json {
-    json!({ "type": "delete", "position": position, "length": 1 })
 }

@@ -26,7 +26,7 @@
 //! | `deadline` | distinguishes a slow node from a wrong one |
 //! | [`scene`] | plays a script, and records all messages |
 //! | `stage`, `session`, `updates` | the building blocks of scenes |
-//! | `requirements`, `rare`, `edges` | the scenes that check the requirements |
+//! | `requirements`, `rare`, `edges`, `many_changes` | the scenes that check the requirements |
 //! | `merges`, `trials` | the laws of merge functions; *trials*, which are loads with goals such as a latency |
 //! | `techniques` | the scenes that detect which *techniques*, such as gossip, a solution uses |
 //! | `verdict` | the result, and its text |
@@ -40,6 +40,7 @@ mod edges;
 mod error;
 mod failure;
 mod inputs;
+mod many_changes;
 mod merges;
 mod rare;
 mod replay;

@@ -15,7 +15,7 @@ use super::scene::{Action, Link, Player};
 use super::stage::{LATENCY, Stage, add};
 use super::techniques::{replicated, stored};
 use super::updates::{includes_update, update};
-use super::{edges, rare};
+use super::{edges, many_changes, rare};
 
 /// A requirement, with its name in `task.json`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -89,8 +89,18 @@ pub(super) fn of_task(rules: &Rules) -> BTreeSet<Requirement> {
 
 /// The reasons why a node misses the requirements of a task that have scenes.
 pub(super) fn unmet(stage: &Stage<'_>, rules: &Rules) -> Result<Vec<String>, SubjectError> {
-    let reasons = of_task(rules).into_iter().map(|it| it.check(stage));
-    reasons.filter_map(Result::transpose).collect()
+    let requirements = of_task(rules);
+    let reasons = requirements.iter().map(|it| it.check(stage));
+    let reasons: Vec<_> = reasons
+        .filter_map(Result::transpose)
+        .collect::<Result<_, _>>()?;
+
+    // Size is to blame only if the node gets the small cases right.
+    if reasons.is_empty() && !stage.has_stores() && stage.options.node_count > 1 {
+        let has_partition = requirements.contains(&Requirement::LossRecovery);
+        return Ok(Vec::from_iter(many_changes::check(stage, has_partition)?));
+    }
+    Ok(reasons)
 }
 
 impl Requirement {

@@ -15,12 +15,14 @@ use super::updates::read_result;
 /// The milliseconds that the nodes get to start, and the first pause between two reads.
 const PAUSE: f64 = 100.0;
 
-/// The milliseconds after which a node that shows another value counts as wrong, and not as slow.
+/// The usual [patience](Session::patience).
 const PATIENCE: f64 = 60_000.0;
 
 /// The user of a scene.
 pub(super) struct Session<'a, 'w> {
     pub(super) player: &'a mut Player<'w>,
+    /// The milliseconds after which a node that shows another value counts as wrong, and not as slow.
+    pub(super) patience: f64,
 }
 
 /// A node that does not show the expected value.
@@ -32,7 +34,10 @@ pub(super) struct Deviation {
 impl<'a, 'w> Session<'a, 'w> {
     pub(super) fn new(player: &'a mut Player<'w>) -> Self {
         player.run_until(PAUSE);
-        Self { player }
+        Self {
+            player,
+            patience: PATIENCE,
+        }
     }
 
     /// Sends a request, and returns the body of its reply; null without one.
@@ -56,13 +61,13 @@ impl<'a, 'w> Session<'a, 'w> {
         self.player.run_until(self.player.now() + millis);
     }
 
-    /// Reads `nodes`, with growing pauses, until all show `expected` or [`PATIENCE`] has run out.
+    /// Reads `nodes`, with growing pauses, until all show `expected` or the patience has run out.
     pub(super) fn await_value(
         &mut self,
         nodes: Range<u16>,
         expected: &Json,
     ) -> Result<(), Deviation> {
-        let timeout = self.player.now() + PATIENCE;
+        let timeout = self.player.now() + self.patience;
         let mut pause = PAUSE;
         loop {
             self.wait(pause.min(timeout - self.player.now()));

@@ -24,11 +24,15 @@ pub(super) fn read_result(reply: &Json) -> Json {
         .into_iter()
         .find(|data| !data.is_null())
         .unwrap_or(&reply["text"]);
-    let mut data = if reply["type"] == "read_ok" {
-        data.clone()
+    if reply["type"] == "read_ok" {
+        normalized(data.clone())
     } else {
         Json::Null
-    };
+    }
+}
+
+/// The one form of a value: sorted, and without empty lines of a cart.
+pub(super) fn normalized(mut data: Json) -> Json {
     match &mut data {
         Json::Array(items) => items.sort_by_cached_key(ToString::to_string),
         // A quantity of 0 is the same as no line.
@@ -51,4 +55,24 @@ pub(super) fn includes_update(workload: Workload, reply: &Json, index: u16) -> b
             .into_iter()
             .any(|sum| contains_adds(sum, amount(index))),
     }
+}
+
+pub(super) fn element(kind: &str, element: &Json) -> Json {
+    json!({ "type": kind, "element": element })
+}
+
+pub(super) fn item(kind: &str, product: &str, quantity: u64) -> Json {
+    json!({ "type": kind, "product": product, "quantity": quantity })
+}
+
+pub(super) fn remove_item(product: &str) -> Json {
+    json!({ "type": "remove_item", "product": product })
+}
+
+pub(super) fn insert(position: usize, text: &str) -> Json {
+    json!({ "type": "insert", "position": position, "text": text })
+}
+
+pub(super) fn delete(position: usize, length: usize) -> Json {
+    json!({ "type": "delete", "position": position, "length": length })
 }
