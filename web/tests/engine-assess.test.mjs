@@ -62,7 +62,7 @@ for (const [name, does, reason] of REASONS) {
 
 /** @type {[task: string, attempt: string, story: RegExp][]} */
 const COUNTEREXAMPLES = [
-  ["stale-reads", "reads ten times, and takes the largest sum", /^Cause: Stale read.*Reading again does not/m],
+  ["stale-reads", "reads ten times, and takes the largest sum", /^Cause: Stale read.*Reading again helps only with luck/m],
   ["stale-reads", "lets a read join a fence that is under way", /^Cause: Stale read.*after the client has asked/m],
   ["stale-reads", "lets the writes of its own key overtake each other", /^> n\d writes .* to key n\d/m],
   ["stale-reads", "gossips instead", /^Result: n1 reads 0 instead of at least 1/m],

@@ -363,7 +363,7 @@ fn results(run: &Run, checked: &Checked, counts: impl Fn(&ReadCheck) -> bool) ->
                 .examples
                 .iter()
                 .find(|example| !run.history.get(example.operation).is_some_and(is_reported))
-                .map(|example| format!("Result ({}): {}.", check.name, example.text)),
+                .map(|example| format!("Result: {}.", example.text)),
         );
     }
     lines

@@ -43,8 +43,12 @@ struct Replica {
 struct Loss {
     message: u64,
     at: Time,
-    /// A description of the merge.
-    description: String,
+    /// The two totals that met, as a clause.
+    meeting: String,
+    /// The receiver's total after the merge.
+    kept: i128,
+    /// The sum of the adds behind both totals.
+    sum: i128,
     /// The requests of the last adds at the receiver and at the sender.
     adds: [Option<u64>; 2],
 }
@@ -77,25 +81,31 @@ pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<
         .map(|(name, _)| name)
         .collect();
 
-    let (
-        name,
-        Replay {
-            first_loss: loss,
-            is_convincing,
-            ..
-        },
-    ) = fields.iter().take(MAX_FIELDS).find_map(|field| {
+    let (name, found, is_certain) = fields.iter().take(MAX_FIELDS).find_map(|field| {
         let [maximum, overwrite] = [Merge::Maximum, Merge::Overwrite].map(|merge| {
             replay(timeline, read, field, merge).filter(|replay| replay.total == value)
         });
         let mismatches =
             |replay: &Option<Replay>| replay.as_ref().map_or(usize::MAX, |it| it.mismatches);
+        let is_exact = mismatches(&maximum).min(mismatches(&overwrite)) == 0;
         match mismatches(&maximum).cmp(&mismatches(&overwrite)) {
-            Ordering::Less => Some(("Maximum of totals", maximum?)),
-            Ordering::Equal => Some(("Maximum of totals, or total overwritten", maximum?)),
-            Ordering::Greater => Some(("Total overwritten", overwrite?)),
+            Ordering::Less => Some(("Maximum of totals", maximum?, is_exact)),
+            Ordering::Equal => Some(("Maximum of totals, or total overwritten", maximum?, false)),
+            Ordering::Greater => Some(("Total overwritten", overwrite?, is_exact)),
         }
     })?;
+
+    // The trace does not show a node's memory. It tells which total was kept only if one merge alone fits every message.
+    let loss = found.first_loss;
+    let kept = if is_certain {
+        loss.kept.to_string()
+    } else {
+        "only one of them".to_owned()
+    };
+    let sentence = format!(
+        "{name}: {}, and kept {kept}; the adds behind both totals sum to {}",
+        loss.meeting, loss.sum
+    );
 
     let op_messages = timeline.operations[read];
     let evidence = loss
@@ -104,18 +114,14 @@ pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<
         .chain([op_messages.reply.map(|(id, _)| id)])
         .flatten();
     Some(Cause {
-        support: Support::Trace.provided(is_convincing),
+        support: Support::Trace.provided(found.is_convincing),
         operation: Some(read),
         message: Some(loss.message),
         delivered_at: Some(loss.at),
         evidence: evidence
             .chain([loss.message, op_messages.request])
             .collect(),
-        ..Cause::possible(
-            CauseKind::TotalsMerged,
-            "maximum",
-            format!("{name}: {}", loss.description),
-        )
+        ..Cause::possible(CauseKind::TotalsMerged, "maximum", sentence)
     })
 }
 
@@ -175,18 +181,17 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
                 mine.merge(theirs, merge);
                 mine.has_adopted |= mine.total != before;
                 if first_loss.is_none() && mine.total != mine.sum() {
-                    let description = format!(
-                        "n{to} had the total {before}, received the total {} from n{from}, and kept {}; the adds behind \
-                         both totals sum to {}",
-                        theirs.total,
-                        mine.total,
-                        mine.sum()
+                    let meeting = format!(
+                        "n{to} had the total {before}, received the total {} from n{from}",
+                        theirs.total
                     );
                     let adds = [mine.last_add, theirs.last_add];
                     first_loss = Some(Loss {
                         message: event.id,
                         at: event.at,
-                        description,
+                        meeting,
+                        kept: mine.total,
+                        sum: mine.sum(),
                         adds,
                     });
                 }

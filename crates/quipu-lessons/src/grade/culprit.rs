@@ -17,9 +17,10 @@ use quipu_harness::history::{Action, Answer, Operation, Options, Outcome, Run};
 use quipu_harness::text::printable;
 use quipu_harness::workload::{check, value_text};
 use quipu_node::Reply;
-use quipu_sim::TraceKind;
+use quipu_sim::{TraceEvent, TraceKind};
+use serde_json::{Map, Value as Json};
 
-use super::steps::{Past, State, Step, Steps, uses_store};
+use super::steps::{Past, State, Step, Steps, is_between_nodes, uses_store};
 
 /// The maximum number of changes whose subsets are tried as explanations of a value.
 const MAX_UNCERTAIN_CHANGES: usize = 7;
@@ -203,8 +204,47 @@ impl Search<'_> {
                 format!("{seen}, but {sentence}. One of the two orders is wrong"),
                 false,
             ),
-            MismatchKind::Value => (format!("{seen}. Now {sentence}"), self.is_inexcusable(step)),
+            MismatchKind::Value => {
+                let ignored = self.ignored_field(step).map_or_else(String::new, |field| {
+                    format!(". n{node} has ignored the field `{field}` of that message, and goes on sending its old one")
+                });
+                (
+                    format!("{seen}. Now {sentence}{ignored}"),
+                    self.is_inexcusable(step),
+                )
+            }
         })
+    }
+
+    /// The one field in which a peer's message differs from its receiver's own messages, both before and after it.
+    fn ignored_field(&self, step: &Step) -> Option<String> {
+        let received = &step.event;
+        let body = |id| {
+            let mut body: Map<String, Json> =
+                serde_json::from_str(self.run.bodies.evidence(id)?).ok()?;
+            body.remove("msg_id");
+            Some(body)
+        };
+        let theirs = body(received.id).filter(|_| is_between_nodes(received))?;
+
+        let sent = self.run.trace.iter().filter(|it| {
+            it.kind == TraceKind::Sent && it.from == received.to && is_between_nodes(it)
+        });
+        let own = |event: &TraceEvent| body(event.id).filter(|it| it.keys().eq(theirs.keys()));
+        let before = sent
+            .clone()
+            .rev()
+            .filter(|it| it.at < received.at)
+            .find_map(own)?;
+        let after = sent.filter(|it| it.at > received.at).find_map(own)?;
+
+        let mut differing = theirs
+            .iter()
+            .filter(|(name, value)| before[*name] != **value);
+        let (name, value) = differing.next()?;
+        let is_ignored = differing.next().is_none() && !value.is_string() && before == after;
+        // With the type and one field alone, the whole message is ignored.
+        (is_ignored && theirs.len() > 2).then(|| printable(name, MAX_VALUE_CHARS))
     }
 
     /// True if the node has received a message before this step that can have carried a change.

@@ -17,6 +17,7 @@ const MAX_MESSAGES: usize = 40;
 pub(crate) fn shorten(run: &mut Run, keep: Option<u64>, steps: &Steps) {
     if steps.has_values() {
         let mut kept = informative_messages(steps);
+        kept.retain(|id| !is_only_delayed(run, *id));
         kept.extend(keep.and_then(|marked| message_before_request(steps, marked)));
         // Faults and crashes have the id 0.
         kept.extend(keep.into_iter().chain([0]));
@@ -42,6 +43,18 @@ fn message_before_request(steps: &Steps, request: u64) -> Option<u64> {
     let mut earlier = std::iter::successors(step, |step| all.get(step.previous?));
     let last = earlier.find(|step| is_between_nodes(&step.event))?;
     (!last.after.past.is_empty()).then_some(last.event.id)
+}
+
+/// True if a message is lost, and the next one that arrives on its link says the same.
+fn is_only_delayed(run: &Run, id: u64) -> bool {
+    let mut events = run.trace.iter();
+    let Some(lost) = events.find(|it| it.id == id && matches!(it.kind, TraceKind::Lost(_))) else {
+        return false;
+    };
+    let next = events
+        .find(|it| it.kind == TraceKind::Received && (it.from, it.to) == (lost.from, lost.to));
+    let body = |id| run.bodies.evidence(id);
+    next.is_some_and(|next| body(id).is_some() && body(next.id) == body(id))
 }
 
 fn informative_messages(steps: &Steps) -> BTreeSet<u64> {

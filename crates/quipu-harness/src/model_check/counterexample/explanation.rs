@@ -18,6 +18,10 @@ const SWAP_DOES_NOT_CREATE: &str = "The key is missing, and the swap does not as
 const STALE_READ_CURE: &str = "Reading again helps only with luck. A node is up to date only after it has changed the store, \
                                and has waited for the answer";
 
+/// The same for a read that must include all acknowledged adds, so that an earlier write does not suffice.
+const CURRENT_READ_CURE: &str = "Reading again helps only with luck. A node is up to date only if it changes the store after \
+                                 the client has asked, and waits for the answer";
+
 /// The time without a message from which a node counts as silent.
 const MIN_SILENCE: Duration = Duration::from_secs(4);
 
@@ -238,8 +242,10 @@ impl Failure {
                 "fences",
                 "Its write changed nothing in that state, so it did not bring the node up to date",
             )
-        } else {
+        } else if self.cluster.calls[read].is_final {
             ("stale-reads", STALE_READ_CURE)
+        } else {
+            ("stale-reads", CURRENT_READ_CURE)
         };
         let sentence = format!("Stale read: seq-kv answered {node} from an old state. {reason}");
         Some((CauseKind::StaleAnswer, lesson, sentence))
