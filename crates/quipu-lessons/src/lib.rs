@@ -19,6 +19,7 @@
 //!
 //! # Code map
 //! - [`outline`]: the order of the topics. Each is a directory of `../topics/`, with its text, lesson and task.
+//! - [`overview`]: the pages that span several topics.
 //! - `lesson.rs`: [`measure`] runs a topic's `lesson.rs`.
 //! - `lab.rs`, `stats.rs`: [`Lab`] measures a [`Rate`] over many seeds.
 //! - `report.rs`: [`Report`] and its parts. [`plain`] writes it for a terminal, [`site`] as web pages.
@@ -30,6 +31,7 @@ pub mod grade;
 mod lab;
 mod lesson;
 pub mod outline;
+pub mod overview;
 pub mod plain;
 mod report;
 pub mod site;

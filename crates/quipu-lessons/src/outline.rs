@@ -10,8 +10,12 @@ use serde::Deserialize;
 /// A part of the course.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Part {
+    /// The name in code.
+    pub id: String,
     /// The heading.
     pub title: String,
+    /// An introduction.
+    pub about: String,
     /// Its topics, in order.
     pub topics: Vec<Topic>,
 }

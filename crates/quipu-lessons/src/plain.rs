@@ -3,6 +3,7 @@
 use quipu_harness::history::Challenge;
 
 use crate::outline::{self, Topic};
+use crate::overview::Overview;
 use crate::report::{Claim, Extension, Report};
 use crate::stats::Rate;
 use crate::task::{Exercise, Text, replace_links, split_step};
@@ -36,6 +37,12 @@ pub fn index(
         }
         lines.push(String::new());
     }
+
+    lines.push(bold("Overviews"));
+    for page in Overview::ALL {
+        lines.extend(row(page.name(), "read", page.summary()));
+    }
+    lines.push(String::new());
 
     lines.push(bold("Gossip Glomers challenges"));
     for challenge in Challenge::all() {

@@ -21,7 +21,7 @@
 //!   build without it.
 //! - `exit.rs`: exit codes. `interrupt.rs`: Ctrl-C. `terminal.rs`: colour and progress. `browser.rs`: opens pages.
 //!   `version.rs`: the text of `--version`. `record_directory.rs`: the place of a durable node's records.
-//!   `wrap.rs`, `help.rs`: line breaks in output and in the help. `scratch.rs`: temporary directories.
+//!   `wrap.rs`, `help.rs`: line breaks in output and in the help. `pager.rs`: long output. `scratch.rs`: temporary directories.
 
 mod browser;
 mod commands;
@@ -30,6 +30,7 @@ mod exit;
 mod help;
 mod interrupt;
 mod node_flags;
+mod pager;
 mod record_directory;
 mod scratch;
 #[cfg_attr(not(feature = "server"), path = "without_server.rs")]

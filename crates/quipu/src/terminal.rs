@@ -10,7 +10,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use quipu_harness::check::Validity;
 
 use crate::exit::Exit;
-use crate::wrap;
+use crate::{pager, wrap};
 
 /// Colours the text on stdout, if stdout is a terminal and `NO_COLOR` is not set.
 #[derive(Clone, Copy, Debug)]
@@ -98,12 +98,12 @@ impl StepProgress {
     }
 }
 
-/// Prints a line to stdout.
+/// Prints a line to stdout, or to the [pager](pager::Pager).
 ///
 /// On failure, the command ends: the stack is unwound with an [`Exit`] as the payload, which drops everything on it,
 /// and [`crate::main_with`] reports the error.
 pub(crate) fn print_line(line: impl AsRef<str>) {
-    if let Err(error) = writeln!(stdout().lock(), "{}", line.as_ref()) {
+    if let Err(error) = pager::write_line(line.as_ref()) {
         std::panic::resume_unwind(Box::new(Exit::from_stdout_error(&error)));
     }
 }

@@ -50,6 +50,14 @@ impl Text {
         for_terminal(&spaced)
     }
 
+    /// Returns the problem with its example: the teaching between the prerequisites and the first heading.
+    pub fn problem(self) -> String {
+        let teaching = self.teaching();
+        let head = teaching.split("\n## ").next().unwrap_or_default();
+        let (_prerequisites, problem) = head.split_once("\n\n").unwrap_or_default();
+        problem.trim().to_owned()
+    }
+
     /// Returns the section under a heading, such as `Task` or `Solution`.
     pub fn section(self, heading: &str) -> Option<String> {
         let mut sections = self

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use std::fs;
 use std::path::PathBuf;
 
-use quipu_harness::history::{NemesisKind, Workload};
+use quipu_harness::history::{Challenge, NemesisKind, Workload};
 use quipu_harness::workload::messages;
 use quipu_lessons::grade::Rules;
 use quipu_lessons::outline::Topic;
@@ -32,6 +32,19 @@ pub(crate) fn print_topic(topic: &Topic) {
     let title = Text::of_topic(&topic.name).title();
     let teaching = plain::teaching(&topic.name, &program_name());
     print(&format!("# {title}\n\n{teaching}"));
+}
+
+/// Prints a challenge and its messages, and the command that starts it.
+pub(crate) fn print_challenge(challenge: Challenge) -> Result<(), Exit> {
+    print(&Statement::of(Exercise::Challenge(challenge))?.markdown);
+    print(
+        "# Next step\n\nThis writes a project for it. `--lang` also takes `go`, `rust` and `js`.",
+    );
+    print_line(format!(
+        "    {} new {challenge} --lang python",
+        program_name()
+    ));
+    Ok(())
 }
 
 /// Prints a project's exercise and the messages of its workload.
@@ -88,7 +101,7 @@ fn print_outline(done: &BTreeSet<String>) {
 
     let quipu = program_name();
     print(&format!(
-        "- `{quipu} learn NAME` explains a topic.\n\
+        "- `{quipu} learn NAME` explains a topic or a challenge.\n\
          - `{quipu} new NAME` starts a task or a challenge in your own editor.\n\
          - `{quipu} learn --open` opens the course in the browser."
     ));
@@ -175,8 +188,17 @@ struct Statement {
 }
 
 impl Statement {
+    /// The text for a project. That of a challenge ends with the commands for Maelstrom.
     fn new(project: &Project) -> Result<Self, Exit> {
-        let exercise = project.exercise;
+        let mut statement = Self::of(project.exercise)?;
+        if let Exercise::Challenge(challenge) = project.exercise {
+            let commands = maelstrom::instructions(challenge, project.language, &project.directory);
+            statement.markdown += &section("Under Maelstrom", Some(&commands));
+        }
+        Ok(statement)
+    }
+
+    fn of(exercise: Exercise) -> Result<Self, Exit> {
         let (options, conditions) = match exercise {
             Exercise::Task(task) => {
                 let rules = Rules::parse(task.json).map_err(Exit::crash)?;
@@ -193,16 +215,9 @@ impl Statement {
 
         let text = exercise.text();
         let quipu = program_name();
-        let (teaching, maelstrom) = match exercise {
-            Exercise::Task(task) => (plain::teaching(task.id, &quipu), None),
-            Exercise::Challenge(challenge) => (
-                text.teaching(),
-                Some(maelstrom::instructions(
-                    challenge,
-                    project.language,
-                    &project.directory,
-                )),
-            ),
+        let teaching = match exercise {
+            Exercise::Task(task) => plain::teaching(task.id, &quipu),
+            Exercise::Challenge(_) => text.teaching(),
         };
         let markdown = [
             format!(
@@ -214,7 +229,6 @@ impl Statement {
             section("Goals", text.section("Goals").as_deref()),
             section("The test", conditions.as_deref()),
             section("Messages", message_formats(options.workload).as_deref()),
-            section("Under Maelstrom", maelstrom.as_deref()),
         ];
         Ok(Self {
             markdown: plain::with_commands(&markdown.concat(), &quipu),

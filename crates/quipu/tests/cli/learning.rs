@@ -55,13 +55,66 @@ fn reading_marks_a_topic_as_done_only_if_it_has_no_task() {
 }
 
 #[test]
-fn a_number_leads_to_the_challenge() {
-    let outcome = TempDir::new().quipu("learn 4");
-    assert_eq!(outcome.code, Some(254), "{outcome:?}");
+fn a_challenge_is_printed_with_its_goals_and_the_command_that_starts_it() {
+    for (name, id) in [("4", "4"), ("3D", "3d"), ("broadcast", "3a")] {
+        let outcome = TempDir::new().quipu(&format!("learn {name}"));
+        assert_eq!(outcome.code, Some(0), "{outcome:?}");
+        for part in [&format!("(challenge {id})"), "\nGoals\n", "\nMessages\n"] {
+            assert!(outcome.stdout.contains(part), "{part}: {outcome:?}");
+        }
+        let command = format!("quipu new {id} --lang python\n");
+        assert!(outcome.stdout.ends_with(&command), "{outcome:?}");
+    }
+}
+
+#[test]
+fn an_overview_has_the_text_of_the_browser_and_names_only_commands_that_work() {
+    for (name, part) in [
+        ("questions", "Optimistic UI"),
+        ("mistakes", "The fix: "),
+        ("comparison", "- Decrements: no"),
+    ] {
+        let outcome = TempDir::new().quipu(&format!("learn {name}"));
+        assert_eq!(outcome.code, Some(0), "{outcome:?}");
+        assert!(outcome.stdout.contains(part), "{outcome:?}");
+        for line in outcome.stdout.lines() {
+            assert!(line.chars().count() <= 80 && !line.contains("]("), "{line}");
+        }
+
+        let mut names = outcome.stdout.split('`').filter_map(|code| {
+            code.strip_prefix("quipu learn ")
+                .or(code.strip_prefix("quipu new "))
+        });
+        assert_eq!(names.next_back(), Some(&*format!("--open {name}")));
+        for name in names {
+            assert!(quipu_lessons::outline::find(name).is_some(), "{name}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn only_a_terminal_gets_the_pager() {
+    let dir = TempDir::new();
+    let shown = |pager: &str, launcher: &[&str]| {
+        let pager = format!("PAGER={pager}");
+        let quipu = [env!("CARGO_BIN_EXE_quipu"), "learn", "questions"];
+        let command = [&[&*pager], launcher, &quipu].concat();
+        crate::run("env", &command, &dir.0).stdout
+    };
+    let terminal = ["python3", "-c", "import pty, sys; pty.spawn(sys.argv[1:])"];
+    let pager = "sed 's/^/paged: /'";
+
+    let paged = shown(pager, &terminal);
+    assert!(paged.lines().count() > 100, "{paged}");
     assert!(
-        outcome.stderr.contains("`quipu new 4` starts challenge 4"),
-        "{outcome:?}"
+        paged.lines().all(|line| line.starts_with("paged: ")),
+        "{paged}"
     );
+    for direct in [shown(pager, &[]), shown("", &terminal)] {
+        assert_eq!(direct.lines().count(), paged.lines().count());
+        assert!(!direct.contains("paged"), "{direct}");
+    }
 }
 
 #[test]

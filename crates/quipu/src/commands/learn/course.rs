@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use quipu_lessons::overview::Overview;
 use serde_json::Value as Json;
 
 use crate::browser;
@@ -81,7 +82,8 @@ pub(super) fn fragment(page: &str, link: &str) -> Result<String, Exit> {
     }
 
     let (_, tasks, _) = split_at_tasks(page)?;
-    if !is_link && !tasks.contains(&format!("\"name\":\"{fragment}\"")) {
+    let is_overview = Overview::ALL.iter().any(|it| it.name() == fragment);
+    if !is_link && !is_overview && !tasks.contains(&format!("\"name\":\"{fragment}\"")) {
         return Err(Exit::usage(format!(
             "there is no lesson or task `{link}`; `{} learn` lists the lessons, and a link contains a `#`",
             crate::test_flags::program_name()

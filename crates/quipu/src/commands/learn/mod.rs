@@ -7,8 +7,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use quipu_harness::history::Challenge;
 use quipu_harness::report::store::check_directory;
 use quipu_lessons::outline::{self, Topic};
+use quipu_lessons::overview::Overview;
 use quipu_lessons::site::Site;
 use quipu_lessons::task::Exercise;
 use quipu_lessons::{Lab, Report, measure, plain};
@@ -18,6 +20,7 @@ use crate::course::progress::Progress;
 use crate::course::suggestion::did_you_mean;
 use crate::exit::{Exit, Status};
 use crate::interrupt;
+use crate::pager::Pager;
 use crate::terminal::{Paint, ProgressLine, print_line, text_width};
 use crate::test_flags::program_name;
 use offline::Pyodide;
@@ -30,7 +33,7 @@ use offline::Pyodide;
 #[command(after_help = EXAMPLES)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct LearnCommand {
-    /// Topics to show
+    /// Topics or challenges to show, or `questions`, `mistakes` or `comparison`
     lessons: Vec<String>,
     /// Show all topics
     #[arg(long, conflicts_with = "lessons")]
@@ -66,7 +69,8 @@ pub struct LearnCommand {
 
 const EXAMPLES: &str = "\
 All results are measured when a lesson is shown. A lesson reports each of its claims that this run \
-does not confirm. With few seeds, that can happen to a correct claim.
+does not confirm. With few seeds, that can happen to a correct claim. On a terminal, long output goes \
+to the program in PAGER, or to less; an empty PAGER turns that off.
 
 Examples:
   # Open the course in the browser
@@ -75,6 +79,9 @@ Examples:
   quipu learn
   # Show one topic
   quipu learn stale-reads
+  # Read a challenge, or the interview questions
+  quipu learn 3d
+  quipu learn questions
   # Show a lesson with more seeds
   quipu learn or-set --seeds 500
   # Solve its exercise in your own editor
@@ -105,7 +112,7 @@ impl LearnCommand {
         let mut chosen = self
             .lessons
             .iter()
-            .map(|name| find_topic(name))
+            .map(|name| Page::find(name))
             .collect::<Result<Vec<_>, _>>()?;
         let progress = if self.no_progress {
             Progress::disabled()
@@ -113,11 +120,17 @@ impl LearnCommand {
             Progress::of_user()
         };
         if chosen.is_empty() && !self.all && self.pages.is_none() {
+            let _pager = Pager::start();
             print_list(&progress);
             return Ok(Status::Passed);
         }
         if chosen.is_empty() {
-            chosen = outline::topics().collect();
+            chosen = outline::topics().map(Page::Topic).collect();
+        }
+        if self.pages.is_some() && chosen.iter().any(|it| !matches!(it, Page::Topic(_))) {
+            return Err(Exit::usage(
+                "--pages writes only topics; use --html for the whole course, with its challenges and overviews",
+            ));
         }
 
         let is_pages_dir_empty = self
@@ -129,19 +142,35 @@ impl LearnCommand {
             is_pages_dir_empty.map_err(|error| Exit::usage(format!("--pages: {error}")))?;
 
         interrupt::listen();
+        let pager = self.pages.is_none().then(Pager::start).flatten();
+        let shows_progress = pager.is_none();
         let line = std::sync::Mutex::new(ProgressLine::new());
         let watch = |what: &str, done: u64, total: u64| {
             let mut line = line
                 .lock()
                 .unwrap_or_else(std::sync::PoisonError::into_inner);
-            line.update(|| format!("{what}: {done} of {total}"));
+            if shows_progress {
+                line.update(|| format!("{what}: {done} of {total}"));
+            }
             interrupt::break_if_requested()
         };
         let lab = Lab::new(self.seeds, self.jobs(), &watch);
 
         let is_printed = self.all || self.pages.is_none();
         let mut reports = Vec::new();
-        for topic in chosen {
+        for chosen in chosen {
+            let topic = match chosen {
+                Page::Topic(topic) => topic,
+                Page::Overview(overview) => {
+                    page::print(&overview.markdown(&program_name()));
+                    continue;
+                }
+                Page::Challenge(challenge) => {
+                    page::print_challenge(challenge)?;
+                    continue;
+                }
+            };
+
             // The learner can read while the lesson measures.
             if is_printed {
                 page::print_topic(topic);
@@ -223,20 +252,38 @@ impl LearnCommand {
 /// A subdirectory by which an output directory of `--pages` is recognized.
 const MARKER_DIR: &str = "skeletons";
 
-/// Finds a topic by its name. The error suggests a similar topic, or the exercise with that name.
-fn find_topic(name: &str) -> Result<&'static Topic, Exit> {
-    outline::find(name).ok_or_else(|| {
-        let quipu = program_name();
-        let suggestion = did_you_mean(name, outline::topics().map(|it| it.name.clone()));
-        Exit::usage(match Exercise::find(name) {
-            Some(exercise) => format!(
-                "there is no topic `{name}`; `{quipu} new {}` starts {}",
-                exercise.id(),
-                exercise.label()
-            ),
-            None => format!("there is no topic `{name}`;{suggestion} `{quipu} learn` lists them"),
-        })
-    })
+/// Something to read.
+#[derive(Clone, Copy)]
+enum Page {
+    Topic(&'static Topic),
+    Overview(Overview),
+    Challenge(Challenge),
+}
+
+impl Page {
+    /// Finds a page by its name. The error suggests a similar name.
+    fn find(name: &str) -> Result<Self, Exit> {
+        let lowercase = name.to_lowercase();
+        let overview = Overview::ALL.into_iter().find(|it| it.name() == lowercase);
+        let challenge = || match Exercise::find(name)? {
+            Exercise::Challenge(challenge) => Some(Self::Challenge(challenge)),
+            Exercise::Task(_) => None,
+        };
+        let topic = outline::find(&lowercase).map(Self::Topic);
+
+        topic
+            .or(overview.map(Self::Overview))
+            .or_else(challenge)
+            .ok_or_else(|| {
+                let names = outline::topics().map(|it| it.name.clone());
+                let names = names.chain(Overview::ALL.map(|it| it.name().to_owned()));
+                Exit::usage(format!(
+                    "there is no topic `{name}`;{} `{} learn` lists them",
+                    did_you_mean(name, names),
+                    program_name()
+                ))
+            })
+    }
 }
 
 fn print_list(progress: &Progress) {
