@@ -56,16 +56,14 @@ class Engine {
    */
   async explore(program, options, seeds, onProgress = () => {}, shrinks = true) {
     const first = options.seed ?? 0;
-    const total = { done: 0, failed: 0, late: 0, firstFailure: null, firstWrong: null, problem: null };
+    const total = { done: 0, failed: 0, unanswered: 0, late: 0, firstFailure: null, firstWrong: null, problem: null };
     const jobs = Array.from({ length: Math.ceil(seeds / SEEDS_PER_JOB) }, (_, job) => first + job * SEEDS_PER_JOB);
     const runJob = async () => {
       while (jobs.length > 0 && !total.problem) {
         const from = jobs.shift();
         const count = Math.min(SEEDS_PER_JOB, first + seeds - from);
         const part = await this.#pool.run("explore", program, { ...options, seed: from }, count, total.firstWrong === null);
-        total.done += part.done;
-        total.failed += part.failed;
-        total.late += part.late;
+        for (const name of ["done", "failed", "unanswered", "late"]) total[name] += part[name];
         total.problem ??= part.problem;
         for (const name of ["firstFailure", "firstWrong"]) {
           if (part[name] !== null) total[name] = Math.min(total[name] ?? Infinity, part[name]);
@@ -119,7 +117,7 @@ class Engine {
   }
 }
 
-function progress({ done, failed, late }) {
+function progress({ done, failed, unanswered, late }) {
   const [low, high] = wilson(failed, done);
-  return { done, failed, late, low, high };
+  return { done, failed, unanswered, late, low, high };
 }

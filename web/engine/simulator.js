@@ -46,9 +46,9 @@ async function run(program, call, settings) {
 }
 
 /** Plays the scripted scenes of a task with `check`, a function of the module. */
-async function scenes(program, check, { options, requires, merges, trials }) {
+async function scenes(program, check, { options, requires, merges, trials }, isTrusted = false) {
   const task = JSON.stringify({ options, requires, merges, trials });
-  const { result, problem } = await run(program, () => check(task), { forgets: true });
+  const { result, problem } = await run(program, () => check(task), { forgets: true, isTrusted });
   return result ?? { unmet: [problem.message], techniques: [], table: null, scenes: 0 };
 }
 
@@ -73,7 +73,7 @@ export const calls = {
 
   async explore(program, options, seeds, mayBeSlow = true) {
     const { result, problem } = await run(program, (builtIn) => module.explore(builtIn, JSON.stringify(options), seeds, mayBeSlow));
-    return { ...(result ?? { done: 0, failed: 0, firstFailure: null, late: 0, firstWrong: null }), problem };
+    return { ...(result ?? { done: 0, failed: 0, unanswered: 0, firstFailure: null, late: 0, firstWrong: null }), problem };
   },
 
   async shrink(program, options) {
@@ -113,7 +113,7 @@ export const calls = {
     return { coverage: [], ...result, failure, deferred, problem: result ? null : problem };
   },
 
-  assess: (program, task) => scenes(program, module.assess, task),
+  assess: (program, task) => scenes(program, module.assess, task, true),
 
   examine: (program, task) => scenes(program, module.examine, task),
 

@@ -87,7 +87,7 @@ async function through(bytes, stream) {
 /** The type of each field. */
 const FIELDS = {
   language: ["javascript", "python"], version: ["start", "solution", "own"],
-  source: "string", task: "string",
+  source: "string", task: "string", check: "boolean",
   seed: "number", nodeCount: "number", latency: "number", until: "number", time: "number",
 };
 
@@ -106,9 +106,10 @@ function checked(content) {
     if (!isGood) throw new TypeError(name);
     shared[name] = value;
   }
-  if (content.actions !== undefined) {
-    if (!Array.isArray(content.actions) || !content.actions.every(isAction)) throw new TypeError("actions");
-    shared.actions = content.actions;
+  for (const [name, isGood] of Object.entries({ actions: isAction, moves: isMove })) {
+    if (content[name] === undefined) continue;
+    if (!Array.isArray(content[name]) || !content[name].every(isGood)) throw new TypeError(name);
+    shared[name] = content[name];
   }
   return shared;
 }
@@ -121,6 +122,16 @@ function isAction(action) {
   const isLink = (/** @type {any} */ link) => Array.isArray(link) && link.length === 2 && link.every((end) => typeof end === "string");
   const isRequest = typeof node === "string" && typeof request?.type === "string";
   return at >= 0 && (isRequest || isLink(cut ?? heal) || typeof (kill ?? restart) === "string");
+}
+
+/** True for a move of a reader who is the network.
+ * @param {any} move
+ */
+function isMove(move) {
+  const { kind, node, request, id } = move ?? {};
+  if (kind === "request") return typeof node === "string" && typeof request?.type === "string";
+  if (["timer", "restart"].includes(kind)) return typeof node === "string";
+  return kind === "settle" || (["deliver", "repeat", "drop", "stale"].includes(kind) && typeof id === "string");
 }
 
 /** @type {{ path: string, shared: Shared, timer: ReturnType<typeof setTimeout> } | null} */

@@ -1,11 +1,11 @@
 // @ts-check
 // The code editor, and read-only code in the same colours.
 
-import { defaultKeymap, history, historyKeymap, indentWithTab } from "@codemirror/commands";
+import { defaultKeymap, history, historyKeymap, indentWithTab, isolateHistory } from "@codemirror/commands";
 import { javascript } from "@codemirror/lang-javascript";
 import { python } from "@codemirror/lang-python";
 import { HighlightStyle, bracketMatching, indentOnInput, indentUnit, syntaxHighlighting } from "@codemirror/language";
-import { Compartment, EditorState, StateEffect, StateField } from "@codemirror/state";
+import { Annotation, EditorState, StateEffect, StateField } from "@codemirror/state";
 import { Decoration, EditorView, drawSelection, highlightActiveLine, keymap, lineNumbers } from "@codemirror/view";
 import { tags } from "@lezer/highlight";
 
@@ -37,19 +37,20 @@ const marked = StateField.define({
 const grammar = (/** @type {string} */ language) => (language === "python" ? [python(), indentUnit.of("    ")] : [javascript(), indentUnit.of("  ")]);
 const look = [syntaxHighlighting(colours), lineNumbers(), EditorView.lineWrapping];
 
-/** An editor of one document, whose language can change. */
+/** Marks a change that the reader has not typed. */
+const shown = Annotation.define();
+
+/** An editor of one document, with its own undo. */
 export class Editor {
   /**
-   * `onchange` receives the source after each edit, and `onrun` is called by Ctrl+Enter.
-   * @param {{ source: string, language: Language, onchange: (source: string) => void, onrun: () => void }} settings
+   * `onedit` is called after each change by the reader, and `onrun` by Ctrl+Enter.
+   * @param {{ source: string, language: Language, onedit: () => void, onrun: () => void }} settings
    */
-  constructor({ source, language, onchange, onrun }) {
-    this.language = new Compartment();
+  constructor({ source, language, onedit, onrun }) {
     const extensions = [
-      look, marked, history(), drawSelection(), indentOnInput(), bracketMatching(), highlightActiveLine(),
+      look, marked, history(), drawSelection(), indentOnInput(), bracketMatching(), highlightActiveLine(), grammar(language),
       keymap.of([{ key: "Mod-Enter", run: () => { onrun(); return true; } }, indentWithTab, ...defaultKeymap, ...historyKeymap]),
-      this.language.of(grammar(language)),
-      EditorView.updateListener.of((update) => update.docChanged && onchange(this.source)),
+      EditorView.updateListener.of(({ transactions }) => transactions.some((it) => it.docChanged && !it.annotation(shown)) && onedit()),
       EditorView.contentAttributes.of({ tabindex: "0", "aria-label": "Code of the node. Escape, then Tab leaves the editor." }),
     ];
     this.view = new EditorView({ state: EditorState.create({ doc: source, extensions }) });
@@ -63,13 +64,12 @@ export class Editor {
     return this.view.state.doc.toString();
   }
 
-  /** Replaces the whole document.
+  /** Replaces the whole document, as one step of its undo.
    * @param {string} source
-   * @param {Language} language
    */
-  show(source, language) {
+  show(source) {
     const changes = { from: 0, to: this.view.state.doc.length, insert: source };
-    this.view.dispatch({ changes, effects: this.language.reconfigure(grammar(language)) });
+    this.view.dispatch({ changes, annotations: [shown.of(true), isolateHistory.of("full")] });
   }
 
   /** Marks the line of a problem; null removes the mark.

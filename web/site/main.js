@@ -3,6 +3,7 @@
 
 import "./style.css";
 import { parse, unpack } from "./address.js";
+import { unsavedWarning } from "./backup.js";
 import { h, svg } from "./dom.js";
 import { getEngine, stopEngine } from "./engine.js";
 import { challengePage } from "./pages/challenge.js";
@@ -17,6 +18,7 @@ import { taskPage } from "./pages/task.js";
 import { terms } from "./pages/terms.js";
 import { isSolved } from "./progress.js";
 import { forbidNetwork } from "./shield.js";
+import { follow } from "./storage.js";
 import { PARTS, find, ofPart } from "./tasks.js";
 import { closeTerm, forgetTerms } from "./terms.js";
 
@@ -41,6 +43,7 @@ document.body.prepend(
   h("a", { class: "skip", href: "#main", onclick: (/** @type {Event} */ event) => { event.preventDefault(); main.focus(); } }, "Skip to content"),
   h("header", { class: "site" }, h("a", { class: "brand", href: "#/" }, sign, "Quipu"), h("nav", { "aria-label": "Pages" }, links)),
   main,
+  unsavedWarning(),
   h("footer", {}, "Every figure on these pages comes from a run in your browser. In the terminal, ", h("code", {}, "quipu learn"), " covers the same topics."));
 
 /** Draws the progress as a quipu: a cord for each part, and a knot for each solved task. */
@@ -96,7 +99,7 @@ async function show() {
   scrollTo(0, 0);
 }
 
-addEventListener("solved", drawProgress);
+follow(sign, drawProgress);
 drawProgress();
 addEventListener("hashchange", async () => {
   await show();

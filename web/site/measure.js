@@ -16,21 +16,23 @@ const NAMES = { locked: "Lock in the store", cas: "Compare-and-swap, plain reads
 const SEEDS = 100;
 
 const number = (/** @type {any} */ value, unit = "") => (typeof value === "number" ? `${value.toFixed(1)}${unit}` : "–");
-const failed = (/** @type {Measured} */ { many }) => `${many.failed} of ${many.done}`;
+const wrong = (/** @type {Measured} */ { many }) => `${many.failed - many.unanswered} of ${many.done}`;
+const unanswered = (/** @type {Measured} */ { many }) => `${many.unanswered} of ${many.done}`;
 const median = (/** @type {Measured} */ { results }) => number(results["latency-ms"]?.add?.["0.5"], " ms");
 
 /** Dimensions: a title, changes to the options, and the value from the results of one run and of many.
  * @type {Dimension[]}
  */
 const BASIC = [
-  { title: "Failed tests", value: failed },
+  { title: "Tests with a wrong result", value: wrong },
+  { title: "Other tests with no answer in time", value: unanswered },
   { title: "Messages per operation", value: ({ results }) => number(results.net?.servers?.["msgs-per-op"]) },
   { title: "Add latency", value: median },
 ];
 export const ALL = [
   ...BASIC,
   { title: "Add latency, servers 100 ms apart", change: { latency: 100, rate: 20 }, value: median },
-  { title: "Failed tests with decrements", change: { workload: "pn-counter" }, value: failed },
+  { title: "Tests with a wrong result, with decrements", change: { workload: "pn-counter" }, value: wrong },
 ];
 
 /** A table of built-in nodes on the same test.
@@ -43,7 +45,7 @@ export function measurements(nodes, options) {
   const element = table(["", ...BASIC.map(({ title }) => title)], subjects.map(({ title }, row) => [title, ...cells[row]]), "Measured");
   whenSeen(element, start);
   return h("section", { class: "measured", "aria-label": "Measured" }, h("h2", {}, "Measured"),
-    h("p", {}, "The same test for each approach, run just now in your browser."), element);
+    h("p", {}, "The same test for each approach, run just now in your browser. A correct counter can be too slow for its load, and then leaves requests without an answer in time."), element);
 }
 
 /**

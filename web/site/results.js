@@ -190,7 +190,7 @@ export class ManyRuns {
     this.progress(found);
     this.words.removeAttribute("aria-busy");
     const share = `${percent(found.failed / found.done)} of the runs`;
-    if (!grade) this.element.prepend(verdict("bad", `Wrong in ${share}`));
+    if (!grade) this.element.prepend(verdict("bad", `${found.unanswered === found.failed ? "No answer in time" : "Wrong"} in ${share}`));
     else if (grade.verdict === "wrong") this.element.prepend(verdict("bad", grade.report ? "Wrong in the run that failed before" : WRONG_EXECUTION));
     else if (found.failed > 0) this.element.prepend(verdict("slow", `${grade.verdict === "unmet" ? "Too slow" : "Correct, but too slow"} in ${share}`));
     else if (grade.verdict !== "solved") this.element.prepend(...checkResult(grade).children);

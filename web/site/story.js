@@ -28,7 +28,7 @@ const time = (/** @type {number} */ ms) => (ms < 10_000 ? `${ms.toFixed(0)} ms` 
 export function shortestStory({ story, seed }) {
   const item = (/** @type {Line} */ line) => h("li", { class: line.guilty ? "guilty" : isOutcome(line) ? "outcome" : null },
     h("span", { class: "at" }, isOutcome(line) ? "" : time(line.at)),
-    h("span", {}, isOutcome(line) ? inline(line.text) : line.text, line.guilty && [" ", h("strong", {}, `← ${MARK}`)]));
+    h("span", {}, inline(line.text), line.guilty && [" ", h("strong", {}, `← ${MARK}`)]));
   return h("section", {}, h("h3", {}, seed === null ? "The shortest wrong execution" : "The shortest failing run"),
     h("ol", { class: "story", tabindex: "0", "aria-label": "Story of the run" }, withoutRepetition(story).map(item)));
 }

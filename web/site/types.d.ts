@@ -347,6 +347,8 @@ export interface Story {
 export interface Progress {
   done: number;
   failed: number;
+  /** The failed runs without a wrong result: the nodes did not answer enough requests in time. */
+  unanswered: number;
   /** The 95 % interval of the failure rate. */
   low: number;
   high: number;
@@ -414,6 +416,8 @@ export interface Shared {
   source?: string;
   /** The seed of the run to repeat. */
   seed?: number;
+  /** True if the author has seen a check, which tries that seed first. */
+  check?: boolean;
   /** The settings of the sandbox. */
   task?: string;
   version?: "start" | "solution" | "own";
@@ -422,4 +426,6 @@ export interface Shared {
   until?: number;
   time?: number;
   actions?: any[];
+  /** The moves of a reader who is the network. */
+  moves?: Move[];
 }

@@ -4,14 +4,15 @@
 import { showInAddress } from "./address.js";
 import { storyCluster } from "./cluster/index.js";
 import { h, prose } from "./dom.js";
-import { Editor } from "./editor.js";
+import { Draft, versionControls } from "./draft.js";
 import { getEngine } from "./engine.js";
 import { LANGUAGES } from "./options.js";
-import { chooseLanguage, isSolved, keepCode, language, ownCode, solve } from "./progress.js";
+import { OwnCode, chooseLanguage, isSolved, language, solve } from "./progress.js";
 import { reference } from "./reference.js";
 import { ManyRuns, checkResult, findings, problemResult, runResult } from "./results.js";
 import { downloadSheet, shareSheet } from "./sheets.js";
 import { solvedPanel } from "./solved.js";
+import { follow } from "./storage.js";
 import { shortestPicture, shortestStory } from "./story.js";
 import { broughtTo, find } from "./tasks.js";
 import { withTerms } from "./terms.js";
@@ -35,10 +36,18 @@ const STAGES = {
 };
 
 export class Workbench {
-  /** True while the editor shows the code of a link, and the reader has other code. */
-  isForeign = false;
-  /** True after the reader has changed something, or has used own code. */
-  isOwn = true;
+  /**
+   * The code in each language that has been shown.
+   * @type {Map<Language, Draft>}
+   */
+  drafts = new Map();
+  /**
+   * What the code in the editor has last been through: the run with a seed, or a check that tries this seed first.
+   * @type {{ seed?: number, check?: boolean }}
+   */
+  lastRun = {};
+  /** True until the first run of a link's code, if its author has seen a check. */
+  repeatsCheck = false;
   isRunning = false;
   isStopped = false;
   /**
@@ -60,45 +69,54 @@ export class Workbench {
     this.task = task;
     this.path = `task/${task.slug}`;
     this.seed = shared?.seed ?? task.options.seed ?? 0;
-    /** @type {number | undefined} */
-    this.shownSeed = shared?.seed;
-    if (shared?.language) chooseLanguage(shared.language);
-    const own = ownCode(task.name, language());
-    const source = shared?.source ?? own ?? task.start[language()];
-    if (shared?.source !== undefined && shared.source !== own) {
-      this.isOwn = false;
-      this.isForeign = own !== undefined && own !== task.start[language()];
-    }
-    this.editor = new Editor({ source, language: language(), onchange: (code) => this.edited(code), onrun: () => this.runOnce() });
+    this.draft = this.draftIn(shared?.language ?? language(), shared?.source);
+    if (shared?.source !== undefined) this.lastRun = { seed: shared.seed, check: shared.check };
+    if (this.lastRun.check) [this.repeatsCheck, this.failedSeed] = [true, this.lastRun.seed];
     this.results = h("div", { class: "results", "aria-live": "polite" }, this.welcome());
     this.evidence = h("div", { class: "evidence" });
-    this.once = h("button", { type: "button", class: "once", title: "Ctrl+Enter", onclick: () => this.runOnce() }, "Run");
+    this.once = h("button", { type: "button", class: "once", title: "Ctrl+Enter", onclick: (/** @type {MouseEvent} */ event) => this.pressRun(event) }, "Run");
     this.checks = h("button", { type: "button", class: "main", title: "Decides whether the task is solved", onclick: () => this.check() }, "Check");
     this.many = h("button", { type: "button", class: "many", title: "Measures the failure rate", onclick: () => this.runMany() });
     this.starts = h("div", { class: "choices" });
+    this.versions = versionControls(() => this.draft);
     this.note = h("div", { class: "from-link" });
     const editor = h("div", { class: "editor" },
       h("div", { class: "bars" },
-        h("div", { class: "bar" }, this.languages(), this.starts),
+        h("div", { class: "bar" }, this.languages(), this.starts, this.versions.elements),
         h("div", { class: "bar" }, this.once, this.checks, this.many,
-          shareSheet(this.path, () => this.shared, "The link contains your code and the seed of its last run. Anyone who opens it and clicks Run sees the same result."),
+          shareSheet(this.path, () => this.shared, "The link contains your code and its last run or check. Anyone who opens it and clicks Run sees the same result."),
           downloadSheet(task, () => this.program))),
-      this.note, this.editor.element,
+      this.note, this.draft.editor.element,
       h("p", { class: "hint keys" }, "Ctrl+Enter runs the code. Escape, then Tab leaves the editor."));
     // The editor is sticky within the desk. The figures stand outside it, so that the editor cannot slide over them.
     this.element = h("section", { class: "workbench", "aria-label": "Code and tests" },
       h("div", { class: "desk" }, this.brief(), editor, this.results), this.evidence);
     this.showStarts();
-    this.showNote();
+    this.showOrigin();
+    follow(this.element, () => {
+      this.drafts.forEach((draft) => draft.follow());
+      this.versions.update();
+    });
   }
 
   get program() {
-    return { language: language(), source: this.editor.source };
+    return this.draft.program;
   }
 
   /** The content of a link to this page. */
   get shared() {
-    return { ...this.program, seed: this.shownSeed };
+    return { ...this.program, ...this.lastRun };
+  }
+
+  /**
+   * @param {Language} name
+   * @param {string} [linked] the code of a link
+   */
+  draftIn(name, linked) {
+    /** @type {Draft} */
+    const draft = this.drafts.get(name) ?? new Draft(this.task, name, { linked, onchange: () => draft === this.draft && this.changed(), onrun: () => this.runOnce() });
+    this.drafts.set(name, draft);
+    return draft;
   }
 
   /** The task and the reference, which stay beside the editor. */
@@ -113,55 +131,50 @@ export class Workbench {
 
   /** The results before the first run. */
   welcome() {
-    const advice = this.isOwn ? "Run the node as it is. It fails, and the story of the run shows how. Then fix it, and click Check." : "Run the linked code to see what it does.";
-    const guide = h("p", { class: "empty welcome" }, advice);
-    return isSolved(this.task.name) && this.isOwn ? h("div", {}, solvedPanel(this.task)) : guide;
+    if (this.draft.isLinked || this.repeatsCheck) return h("p", { class: "empty welcome" }, "Click Run to see what the author of the link saw.");
+    if (isSolved(this.task.name)) return h("div", {}, solvedPanel(this.task));
+    return h("p", { class: "empty welcome" }, "Run the node as it is. It fails, and the story of the run shows how. Then fix it, and click Check.");
   }
 
   /** The calls that this task needs. */
   reference() {
     const { start, solution } = this.task;
-    return reference(language(), start.javascript + (solution.javascript ?? ""));
+    return reference(this.draft.language, start.javascript + (solution.javascript ?? ""));
   }
 
-  /** Keeps the code: as the reader's own, or in the address as long as the reader has other code.
-   * @param {string} source
-   */
-  edited(source) {
-    this.isOwn = true;
-    this.shownSeed = undefined;
-    if (this.isForeign) return showInAddress(this.path, this.shared);
-    keepCode(this.task.name, language(), source);
+  /** The editor shows other code, so the last run and the address are no longer about it. */
+  changed() {
+    this.lastRun = {};
+    this.repeatsCheck = false;
     showInAddress(this.path, null);
-    this.showNote();
+    this.showOrigin();
   }
 
-  /** Says where the code comes from, and offers the reader's own. */
-  showNote() {
-    const adopt = () => {
-      this.isForeign = false;
-      this.edited(this.editor.source);
-    };
-    const restore = () => {
-      this.isForeign = false;
-      this.editor.show(ownCode(this.task.name, language()) ?? "", language());
-    };
-    const button = (/** @type {string} */ words, /** @type {() => void} */ onclick) => h("button", { type: "button", class: "quiet", onclick }, words);
+  /** Says if the code comes from a link, and offers the reader's own. */
+  showOrigin() {
+    const { draft } = this;
+    this.versions.update();
     this.note.replaceChildren();
-    if (this.isOwn && !this.isForeign) return;
+    if (!draft.isLinked) return;
+
     this.note.append(h("p", {}, "This code comes from a link. It runs when you click Run, and cannot reach the network."));
-    if (this.isForeign) this.note.append(h("div", { class: "choices" }, button("Back to my own code", restore), button("Replace my own code with it", adopt)));
+    if (draft.own.source === undefined) return;
+    this.note.append(h("p", {}, "If you edit it, it becomes yours, and your present code is kept as an earlier version."),
+      h("button", { type: "button", class: "quiet", onclick: () => draft.leaveLink() }, "Back to my own code"));
   }
 
   languages() {
     /** @type {Language[]} */
     const names = ["javascript", "python"];
-    const buttons = names.map((name) => h("button", { type: "button", "aria-pressed": String(name === language()), onclick: () => choose(name) }, LANGUAGES[name]));
+    const buttons = names.map((name) => h("button", { type: "button", "aria-pressed": String(name === this.draft.language), onclick: () => choose(name) }, LANGUAGES[name]));
     const choose = (/** @type {Language} */ name) => {
       chooseLanguage(name);
-      this.isForeign = false;
+      if (name === this.draft.language) return;
       buttons.forEach((button, index) => button.setAttribute("aria-pressed", String(names[index] === name)));
-      this.editor.show(ownCode(this.task.name, name) ?? this.task.start[name], name);
+      const hidden = this.draft;
+      this.draft = this.draftIn(name);
+      hidden.editor.element.replaceWith(this.draft.editor.element);
+      this.changed();
       this.showStarts();
       this.element.querySelector(".reference")?.replaceWith(this.reference());
       this.onlanguage();
@@ -171,22 +184,32 @@ export class Workbench {
 
   /** Buttons that load the start again, or the reader's code of an earlier task. */
   showStarts() {
-    this.many.textContent = `Run ${SEEDS[language()].toLocaleString("en")}`;
-    const button = (/** @type {string} */ title, /** @type {string} */ source) => {
-      return h("button", { type: "button", class: "quiet", onclick: () => this.editor.show(source, language()) }, title);
+    const { draft } = this;
+    this.many.textContent = `Run ${SEEDS[draft.language].toLocaleString("en")}`;
+    const button = (/** @type {string} */ title, /** @type {() => string | undefined} */ source) => {
+      return h("button", { type: "button", class: "quiet", onclick: () => draft.replace(source() ?? "") }, title);
     };
-    const earlier = broughtTo(this.task.name).find((name) => isSolved(name) && ownCode(name, language()));
-    const brought = earlier && ownCode(earlier, language());
-    this.starts.replaceChildren(button("Start over", this.task.start[language()]));
-    if (brought) this.starts.append(button(`My code from “${find(earlier)?.title}”`, brought));
+    const codeOf = (/** @type {string} */ name) => OwnCode.of({ name }, draft.language).source;
+    const earlier = broughtTo(this.task.name).find((name) => isSolved(name) && codeOf(name));
+    this.starts.replaceChildren(button("Start over", () => draft.starter));
+    if (earlier) this.starts.append(button(`My code from “${find(earlier)?.title}”`, () => codeOf(earlier)));
+  }
+
+  /**
+   * The button turns into Stop, which the second click of a double click must not press.
+   * @param {MouseEvent} event
+   */
+  pressRun({ detail: clicks }) {
+    if (clicks < 2 || !this.isRunning) this.runOnce();
   }
 
   async runOnce() {
+    if (this.repeatsCheck) return this.check();
     await this.busy(async (engine) => {
       const { program } = this;
       const options = { ...this.task.options, seed: this.seed++ };
       const result = await engine.test(program, options);
-      this.report(program, options.seed, result.problem?.line ?? result.uncaught?.[0]?.line);
+      this.report(program, { seed: options.seed }, result.problem?.line ?? result.uncaught?.[0]?.line);
       this.results.replaceChildren(runResult(result));
       this.reveal();
       await this.examine(engine, program, result.problem);
@@ -203,6 +226,7 @@ export class Workbench {
 
   /** Decides whether the task is solved. */
   async check() {
+    this.repeatsCheck = false;
     await this.busy(async (engine) => {
       const { program } = this;
       const waiting = h("p", { class: "empty" });
@@ -212,13 +236,13 @@ export class Workbench {
       };
       const grade = await engine.check(program, this.task, { firstSeed: this.failedSeed, onStage });
       this.results.replaceChildren(checkResult(grade));
-      await this.conclude(engine, program, grade);
+      await this.conclude(engine, program, grade, true);
     });
   }
 
   /** Measures the failure rate. A node without a wrong run is then checked. */
   async runMany() {
-    const seeds = SEEDS[language()];
+    const seeds = SEEDS[this.draft.language];
     await this.busy(async (engine) => {
       const { program } = this;
       const runs = new ManyRuns(seeds);
@@ -228,10 +252,10 @@ export class Workbench {
       const isCorrect = !found.problem && found.done >= seeds && found.failed === found.late;
       const grade = isCorrect ? await engine.check(program, this.task, { firstSeed: seed ?? this.failedSeed }) : null;
       runs.finish(found, grade);
-      if (grade) return this.conclude(engine, program, grade);
+      if (grade) return this.conclude(engine, program, grade, true);
 
       const failure = seed === undefined || found.problem ? null : await this.shortest(engine, program, seed);
-      await this.conclude(engine, program, { verdict: "wrong", runs: found.done, seed, failure, report: found.first ?? undefined, problem: found.problem ?? undefined });
+      await this.conclude(engine, program, { verdict: "wrong", runs: found.done, seed, failure, report: found.first ?? undefined, problem: found.problem ?? undefined }, false);
     });
   }
 
@@ -239,13 +263,14 @@ export class Workbench {
    * @param {Engine} engine
    * @param {{ language: Language, source: string }} program
    * @param {Grade} grade
+   * @param {boolean} check false if the grade is that of the run with its seed
    */
-  async conclude(engine, program, { verdict, seed, failure, report, problem, assessment }) {
-    this.report(program, seed, problem?.line ?? report?.uncaught?.[0]?.line);
+  async conclude(engine, program, { verdict, seed, failure, report, problem, assessment }, check) {
+    this.report(program, { seed, check }, problem?.line ?? report?.uncaught?.[0]?.line);
     if (seed !== undefined) this.seed = this.failedSeed = seed;
     this.explain(program, failure);
     if (assessment) this.showFindings(findings(assessment, "The node passes the runs with random requests, but not these checks."));
-    if (verdict === "solved") this.celebrate(assessment?.techniques ?? []);
+    if (verdict === "solved") this.celebrate(program, assessment?.techniques ?? []);
     this.reveal();
     if (!assessment) await this.examine(engine, program, problem ?? null);
   }
@@ -259,16 +284,17 @@ export class Workbench {
     return (await engine.search(program, this.task)).failure ?? engine.shrink(program, { ...this.task.options, seed });
   }
 
-  /** Marks a line, and puts what has run into the address and the cluster.
+  /** Shows what has run in the cluster. Unless the code has changed meanwhile, also marks a line, and makes the address a link to the run.
    * @param {{ language: Language, source: string }} program
-   * @param {number | undefined} seed
+   * @param {Workbench["lastRun"]} run
    * @param {number | null | undefined} line
    */
-  report(program, seed, line) {
-    this.editor.mark(line ?? null);
-    this.shownSeed = seed;
-    showInAddress(this.path, { ...program, seed });
+  report(program, run, line) {
     this.onran(program);
+    if (program.language !== this.draft.language || program.source !== this.draft.editor.source) return;
+    this.draft.editor.mark(line ?? null);
+    this.lastRun = run;
+    showInAddress(this.path, this.shared);
   }
 
   /** Shows the broken laws and the measurements of a task that has them. They can explain a failed run, and a problem in a reply.
@@ -302,11 +328,14 @@ export class Workbench {
     this.evidence.replaceChildren(storyCluster(program, shortest, this.task.options.workload), shortestPicture(shortest));
   }
 
-  /** Marks the task as solved.
+  /** Marks the task as solved. If the reader has gone on typing, the code that has solved it becomes an earlier version.
+   * @param {{ language: Language, source: string }} program
    * @param {string[]} techniques
    */
-  celebrate(techniques) {
-    if (!this.isOwn) return this.results.append(h("p", {}, "The linked code solves this task. It counts as yours once you have edited it."));
+  celebrate({ language: written, source }, techniques) {
+    const { isLinked, own } = this.draftIn(written);
+    if (isLinked) return this.results.append(h("p", {}, "The linked code solves this task. It counts as yours once you have edited it."));
+    if (own.source !== source) own.keep(source);
     solve(this.task.name);
     this.failedSeed = undefined;
     this.showFindings(solvedPanel(this.task, techniques));
@@ -331,19 +360,18 @@ export class Workbench {
    * @param {(engine: Engine) => Promise<void>} work
    */
   async busy(work) {
-    const engine = await getEngine();
     if (this.isRunning) {
       this.isStopped = true;
-      return engine.stop();
+      return (await getEngine()).stop();
     }
     this.isRunning = true;
     this.once.textContent = "Stop";
     this.checks.disabled = this.many.disabled = true;
-    this.results.replaceChildren(h("p", { class: "empty" }, language() === "python" ? "Running … Python takes a few seconds to start." : "Running …"));
+    this.results.replaceChildren(h("p", { class: "empty" }, this.draft.language === "python" ? "Running … Python takes a few seconds to start." : "Running …"));
     this.evidence.replaceChildren();
     this.reveal();
     try {
-      await work(engine);
+      await work(await getEngine());
     } catch (error) {
       const message = error instanceof Error ? error.message : String(error);
       this.results.replaceChildren(this.isStopped ? h("p", { class: "empty" }, "Stopped.") : problemResult({ line: null, message, node: null }));

@@ -41,7 +41,7 @@ for (const task of /** @type {any[]} */ (readTasks())) {
       if (language === "python") await startPython();
       const solution = { language, source: task.solution[language] };
       const result = await calls.explore(solution, options, seeds);
-      assert.deepEqual(result, { done: seeds, failed: 0, firstFailure: null, late: 0, firstWrong: null, problem: null });
+      assert.deepEqual(result, { done: seeds, failed: 0, unanswered: 0, firstFailure: null, late: 0, firstWrong: null, problem: null });
       if (language === "python" && !SEARCHED_IN_PYTHON.includes(task.name)) return;
 
       const { failure, deferred, problem, coverage } = await calls.search(solution, task);

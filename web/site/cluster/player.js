@@ -16,16 +16,16 @@ const LEAD = 30;
 export class Player {
   /**
    * `programs` is a list of `{ title, program, poster, failure }`, and `setup` a setup of the engine. Until the first simulation ends,
-   * the posters are shown.
+   * the posters are shown. If the setup has `moves`, the reader is the network from the start.
    */
-  constructor(programs, setup) {
+  constructor(programs, { moves, ...setup }) {
     this.programs = programs;
-    /** The scene, with the reader's changes. */
+    /** @type {any} The scene, with the reader's changes. */
     this.scene = { ...setup, seed: setup.seed ?? 1, actions: [...setup.actions] };
     /** The setup that is shown: the scene, unless the reader is the network. */
     this.setup = this.scene;
     /** @type {import("../types.d.ts").Move[] | null} */
-    this.moves = null;
+    this.moves = moves ?? null;
     /** The event that the reader has selected. Several can have the same time. */
     this.event = undefined;
     this.script = setup;
@@ -36,7 +36,7 @@ export class Player {
     this.speed = 0.2;
     this.isPlaying = false;
     /** True once the reader has used the controls. */
-    this.isTouched = false;
+    this.isTouched = this.moves !== null;
     this.listeners = new Set();
     this.turn = 0;
   }

@@ -1,6 +1,7 @@
 // @ts-check
 // Two approaches on the same requests, and a table of their properties, the lower rows measured.
 
+import page from "../../../crates/quipu-lessons/topics/comparison.json" with { type: "json" };
 import { liveCluster } from "../cluster/index.js";
 import { h } from "../dom.js";
 import { getEngine } from "../engine.js";
@@ -22,19 +23,10 @@ const APPROACHES = {
   pn: ["PN-Counter", "pn-counter", "solution"],
 };
 
-/** The compared approaches, each with the built-in node that replaces its solution if the course is served without solutions.
+/** The built-in nodes that replace solutions in the table, if the course is served without them.
  * @type {Record<string, string>}
  */
-const COMPARED = { counter: "gossip", pn: "gossip", register: "", swap: "cas" };
-const PROPERTIES = [
-  ["Decrements", "no", "yes", "yes", "yes"],
-  ["Coordination", "none", "none", "none, so it loses updates; locks or consensus fix that", "one store decides; to survive faults, it needs consensus"],
-  ["Merging", "maximum per node", "maximum per node, both halves", "the last write wins, or the application gets a conflict", "not needed: there is one current value"],
-  ["Eventually consistent", "yes", "yes", "only with care: replicas may agree on a value that lacks updates", "yes, and the store always has the latest value"],
-  ["During a partition", "every node works", "every node works", "every node works, and some changes are lost", "only nodes that can reach the store work"],
-  ["Space", "one number per node", "two numbers per node", "one value", "one value"],
-  ["Used for", "likes, views", "up and down votes, quantities in carts", "settings, epochs", "settings that depend on the old value, epochs, locks"],
-];
+const BUILT_IN = { counter: "gossip", pn: "gossip", swap: "cas" };
 
 const OPTIONS = { workload: "g-counter", nodeCount: 3, rate: 100, timeLimit: 3, quietTime: 2 };
 /** Two adds at the same moment, which a shared number loses, and a later one. */
@@ -60,8 +52,8 @@ export function comparison() {
     return h("label", {}, title, select);
   };
   show();
-  return h("div", { class: "comparison" }, h("h1", {}, "Comparison"),
-    h("p", { class: "about" }, "Two counters and two shared registers: what they can do, and what they cost."),
+  return h("div", { class: "comparison" }, h("h1", {}, page.title),
+    h("p", { class: "about" }, page.about),
     properties(),
     h("h2", {}, "Side by side"), h("p", {}, "Two approaches receive the same requests at the same times."),
     h("div", { class: "settings" }, choose(0, "Left"), choose(1, "Right")), place);
@@ -69,11 +61,13 @@ export function comparison() {
 
 /** The table of all properties. */
 function properties() {
-  const names = Object.keys(COMPARED);
-  const subjects = names.map((name) => ({ title: APPROACHES[name][0], program: isThere(name) ? nodeOf(name) : { builtin: COMPARED[name] }, options: OPTIONS }));
+  const subjects = page.approaches.map(({ title }) => {
+    const name = Object.keys(APPROACHES).find((name) => APPROACHES[name][0] === title) ?? title;
+    return { title, program: isThere(name) ? nodeOf(name) : { builtin: BUILT_IN[name] }, options: OPTIONS };
+  });
   const { cells, start } = measured(subjects, ALL);
   const element = table(["", ...subjects.map(({ title }) => title)],
-    [...PROPERTIES, ["Measured just now in your browser"], ...ALL.map(({ title }, row) => [title, ...subjects.map((_, column) => cells[column][row])])], "Comparison of counters");
+    [...page.properties, ["Measured just now in your browser"], ...ALL.map(({ title }, row) => [title, ...subjects.map((_, column) => cells[column][row])])], "Comparison of counters");
   whenSeen(element, start);
   return h("div", {}, element);
 }

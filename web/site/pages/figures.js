@@ -14,30 +14,33 @@ export function mergeInAnyOrder(orders = 1000) {
   return { orders, maximum: results.maximum.size, sum: results.sum.size };
 }
 
-const GROUPS = 2048;
-const ALL = 100_000_000;
-const CHUNK = 1_000_000;
+export const BUCKETS = 2048;
+export const VIEWERS = 100_000_000;
+/** Six bits hold the longest run of zeros of a bucket. */
+export const SKETCH_BYTES = (6 * BUCKETS) / 8;
+/** The number of viewers after which the page may handle other events. */
+const CHUNK = 5_000_000;
 
-/** Counts a hundred million different numbers with a HyperLogLog, and reports after each million.
- * @param {(seen: number, estimate: number) => void} report
+/** Counts all viewers with a HyperLogLog, and returns its estimate.
+ * @param {number} seed selects the hash functions
  */
-export async function countViewers(report) {
-  const rarest = new Uint8Array(GROUPS);
-  for (let seen = 0; seen < ALL;) {
-    for (const end = seen + CHUNK; seen < end; seen += 1) {
-      const group = hash(seen) >>> 21;
-      const rarity = Math.clz32(hash(seen ^ 0x5bd1e995)) + 1;
-      if (rarity > rarest[group]) rarest[group] = rarity;
+export async function countViewers(seed) {
+  const [bucketKey, rankKey] = [hash(2 * seed), hash(2 * seed + 1)];
+  const ranks = new Uint8Array(BUCKETS);
+  for (let first = 0; first < VIEWERS; first += CHUNK) {
+    const lowest = Math.min(...ranks);
+    for (let viewer = first; viewer < first + CHUNK; viewer += 1) {
+      const rank = Math.clz32(hash(viewer ^ rankKey)) + 1;
+      // Most viewers change no bucket, and need no second hash.
+      if (rank <= lowest) continue;
+      const bucket = hash(viewer ^ bucketKey) % BUCKETS;
+      ranks[bucket] = Math.max(ranks[bucket], rank);
     }
-    report(seen, estimate(rarest));
     await new Promise((resume) => setTimeout(resume));
   }
-}
 
-/** @param {Uint8Array} rarest */
-function estimate(rarest) {
-  const sum = rarest.reduce((total, rarity) => total + 2 ** -rarity, 0);
-  return ((0.7213 / (1 + 1.079 / GROUPS)) * GROUPS * GROUPS) / sum;
+  const sum = ranks.reduce((total, rank) => total + 2 ** -rank, 0);
+  return ((0.7213 / (1 + 1.079 / BUCKETS)) * BUCKETS * BUCKETS) / sum;
 }
 
 /** The finalizer of MurmurHash3, which spreads every bit.

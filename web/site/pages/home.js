@@ -1,15 +1,31 @@
 // @ts-check
 // The map of the course: each part is a cord, each task a knot.
 
+import { backupSection } from "../backup.js";
 import { liveCluster } from "../cluster/index.js";
 import { h } from "../dom.js";
-import { counted } from "../options.js";
-import { exported, imported, isSolved } from "../progress.js";
+import { isSolved } from "../progress.js";
+import { follow } from "../storage.js";
 import { PARTS, find, findLesson, first, hasSolutions, ofPart, taskAddress } from "../tasks.js";
 import { challengeList } from "./challenge.js";
 
 export function home() {
-  const next = PARTS.flatMap(({ id }) => ofPart(id)).find(({ name }) => !isSolved(name));
+  const [start, map] = [h("a", { class: "button main" }), h("section", { class: "map", "aria-label": "The course" })];
+  const tasks = PARTS.flatMap(({ id }) => ofPart(id));
+  let shownCount = -1;
+  const showProgress = () => {
+    const open = tasks.filter(({ name }) => !isSolved(name));
+    // Marks only grow, so their number tells whether there are new ones.
+    if (open.length === shownCount) return;
+    shownCount = open.length;
+    map.replaceChildren(...PARTS.map(part));
+    const [next] = open;
+    start.hidden = !next;
+    if (next) Object.assign(start, { href: taskAddress(next.name), textContent: next === tasks[0] ? "Start with the first task" : `Continue: ${next.title}` });
+  };
+  showProgress();
+  follow(map, showProgress);
+
   const challenges = challengeList();
   return h("div", { class: "home" },
     h("header", { class: "lead" },
@@ -18,12 +34,12 @@ export function home() {
         "Your code runs on this page, in a simulated cluster that cuts links, tries every order of messages, and points to the message that broke it."),
       h("p", { class: "needs" }, h("strong", {}, "Before you start: "), "you need functions, loops, maps and ", h("code", {}, "await"),
         " in JavaScript or Python, and nothing about distributed systems. Each topic explains its idea before it asks for code."),
-      next && h("a", { class: "button main", href: taskAddress(next.name) }, next.name === "lost-update" ? "Start with the first task" : `Continue: ${next.title}`),
+      start,
       h("button", { type: "button", class: "button", onclick: () => challenges.querySelector("a")?.focus() }, "Solve the Gossip Glomers challenges")),
     firstFigure(),
-    h("section", { class: "map", "aria-label": "The course" }, PARTS.map(part)),
+    map,
     challenges,
-    keepProgress());
+    backupSection());
 }
 
 /** Two counters on the same requests: one loses an add. */
@@ -53,29 +69,4 @@ function knot(name) {
   if (!task) return h("li", { class: "to-read" }, h("a", { href: `#/lesson/${name}` }, findLesson(name)?.title, h("span", { class: "unseen" }, " (to read)")));
   const solved = isSolved(name);
   return h("li", { class: solved ? "solved" : null }, h("a", { href: taskAddress(name) }, task.title, solved && h("span", { class: "unseen" }, " (solved)")));
-}
-
-/** Buttons that take the progress to another browser. */
-function keepProgress() {
-  const words = h("p", { class: "hint", role: "status" }, "Your code and your progress are stored in this browser.");
-  const save = () => h("a", { href: URL.createObjectURL(new Blob([exported()], { type: "application/json" })), download: "quipu-course.json" }).click();
-  const file = h("input", { type: "file", accept: ".json,application/json", class: "unseen", tabindex: "-1", "aria-label": "Progress file", onchange: async () => {
-    const [chosen] = file.files ?? [];
-    file.value = "";
-    if (!chosen) return;
-    try {
-      const { solved, different, replace } = imported(await chosen.text());
-      words.replaceChildren(`Imported ${counted(solved, "solved task")}.`);
-      if (different.length === 0) return;
-      const button = h("button", { type: "button", onclick: () => {
-        replace();
-        words.replaceChildren("The editor now has the code from the file.");
-      } }, "Use the code from the file");
-      words.append(` The file has different code for ${counted(different.length, "program")}; yours was kept. `, button);
-    } catch (error) {
-      words.replaceChildren(error instanceof Error ? error.message : String(error));
-    }
-  } });
-  return h("section", { class: "keep", "aria-label": "Progress" }, words,
-    h("div", { class: "choices" }, h("button", { type: "button", onclick: save }, "Export progress"), h("button", { type: "button", onclick: () => file.click() }, "Import progress"), file));
 }

@@ -3,6 +3,7 @@
 
 import { h, prose } from "../dom.js";
 import { isSolved } from "../progress.js";
+import { follow } from "../storage.js";
 import { PARTS, ofPart, taskAddress } from "../tasks.js";
 import { besideFigure, example, topicFigure } from "../topic.js";
 
@@ -16,6 +17,8 @@ function mistake(task) {
   const figure = topicFigure(task, task.options.workload, task.slug);
   const repair = h("details", {}, h("summary", {}, "The fix"), prose(task.why ?? task.task));
   repair.addEventListener("toggle", () => figure.show(repair.open && figure.has("solution") ? "solution" : "start"));
-  const link = h("a", { class: "button", href: taskAddress(task.name) }, isSolved(task.name) ? "Fixed. Open it again" : "Fix it yourself");
+  const words = () => (isSolved(task.name) ? "Fixed. Open it again" : "Fix it yourself");
+  const link = h("a", { class: "button", href: taskAddress(task.name) }, words());
+  follow(link, () => link.replaceChildren(words()));
   return besideFigure([h("h2", {}, task.title), example(task.problem, figure, "start")], figure, [repair, link]);
 }

@@ -1,11 +1,12 @@
 // @ts-check
 // Interview questions. Each opens by a click, with all its answers, and measures its figure then.
 
+import page from "../../../crates/quipu-lessons/topics/questions.json" with { type: "json" };
 import { h } from "../dom.js";
 import { table } from "../table.js";
 import { known, taskAddress } from "../tasks.js";
 import { withTerms } from "../terms.js";
-import { QUESTIONS } from "./answers.js";
+import { MEASUREMENTS } from "./answers.js";
 import { taskFigure } from "./figure.js";
 import { lessonLinks } from "./lesson.js";
 
@@ -19,13 +20,13 @@ function watch(name) {
   return details;
 }
 
-/** @param {import("./answers.js").Question} question */
-function answer({ short, choices, more = [], figure, tasks, lessons, recipe }) {
+/** @param {typeof page.questions[number]} question */
+function answer({ id, short, choices, more = [], tasks, lessons, recipe }) {
   const result = h("p", { class: "figure", "aria-live": "polite", "aria-busy": "true" }, "Measuring …");
   const words = (/** @type {string} */ text) => result.replaceChildren(text);
-  figure(words).catch((error) => words(`This could not be measured: ${error.message}`)).finally(() => result.removeAttribute("aria-busy"));
+  MEASUREMENTS[id](words).catch((error) => words(`This could not be measured: ${error.message}`)).finally(() => result.removeAttribute("aria-busy"));
   return h("div", { class: "answer" }, withTerms(h("p", { class: "short" }, short)),
-    table(["Answer", "How it works", "Cost", "Choose it if"], choices, "All answers"),
+    table(page.columns, choices, "All answers"),
     result,
     more.map(([question, text]) => [h("h3", {}, question), h("p", {}, text)]),
     tasks.length > 0 && watch(tasks[0]),
@@ -37,9 +38,9 @@ function answer({ short, choices, more = [], figure, tasks, lessons, recipe }) {
 
 /** @param {string} [opened] the question that a link names */
 export function questions(opened) {
-  return h("div", { class: "questions" }, h("h1", {}, "Interview questions"),
+  return h("div", { class: "questions" }, h("h1", {}, page.title),
     h("p", { class: "about" }, "Answer out loud before you open a question. Each answer weighs the common solutions, and ends with a measurement made in your browser."),
-    QUESTIONS.map((item) => {
+    page.questions.map((item) => {
       const details = h("details", { class: "question" }, h("summary", {}, h("h2", {}, item.question)));
       details.addEventListener("toggle", () => details.append(answer(item)), { once: true });
       details.open = item.id === opened;

@@ -4,7 +4,7 @@
 import { showInAddress } from "../address.js";
 import { liveCluster } from "../cluster/index.js";
 import { h } from "../dom.js";
-import { language, ownCode } from "../progress.js";
+import { OwnCode, language } from "../progress.js";
 import { shareSheet } from "../sheets.js";
 import { PARTS, find, known, ofPart, program } from "../tasks.js";
 
@@ -22,25 +22,26 @@ const LONGEST = 60_000;
 /** The settings of a link, as far as they are possible.
  * @param {Shared} shared
  */
-function settings({ task = "one-per-node", version = "solution", nodeCount = 3, latency = 60, until, time, actions, source, language: chosen }) {
+function settings({ task = "one-per-node", version = "solution", nodeCount = 3, latency = 60, until, time, actions, moves, source, language: chosen }) {
   const node = known(find(task) ? task : "one-per-node");
   const isKept = version !== "solution" || node.solution.javascript;
   return {
     task: node, version: isKept ? version : "start", time, source, language: chosen,
     nodeCount: NODES.includes(nodeCount) ? nodeCount : 3,
     latency: Math.min(Math.max(latency, 1), 1000),
-    until: Math.min(until ?? UNTIL, LONGEST), actions,
+    until: Math.min(until ?? UNTIL, LONGEST), actions, moves,
   };
 }
 
 /** The requests of the task's own scene, as far as its nodes are there.
  * @param {ReturnType<typeof settings>} chosen
  */
-function sceneOf({ task, nodeCount, latency, until, actions }) {
+function sceneOf({ task, nodeCount, latency, until, actions, moves }) {
   const names = Array.from({ length: nodeCount }, (_, index) => `n${index}`);
   const isThere = (/** @type {any} */ { node, kill, restart, cut, heal }) => [node, kill, restart, ...(cut ?? heal ?? [])].every((name) => !/^n\d+$/.test(name ?? "") || names.includes(name));
+  const { game } = task.cluster;
   const moved = actions ?? task.cluster.actions.filter(isThere);
-  return { nodeCount, latency, until: Math.max(until, ...moved.map(({ at }) => Math.min(at, LONGEST))), seed: task.cluster.seed, game: task.cluster.game, actions: moved };
+  return { nodeCount, latency, until: Math.max(until, ...moved.map(({ at }) => Math.min(at, LONGEST))), seed: task.cluster.seed, game, actions: moved, moves: game && moves };
 }
 
 const buttonsOf = (/** @type {import("../types.d.ts").Task} */ task) => task.buttons ?? task.options.workload;
@@ -51,7 +52,7 @@ const buttonsOf = (/** @type {import("../types.d.ts").Task} */ task) => task.but
 function nodeOf({ task, version, source, language: written }) {
   if (version !== "own") return program(task, version);
   const spoken = written ?? language();
-  return { language: spoken, source: source ?? ownCode(task.name, spoken) ?? task.start[spoken] };
+  return { language: spoken, source: source ?? OwnCode.of(task, spoken).source ?? task.start[spoken] };
 }
 
 /** The cluster of a link, without settings. Code of the link runs after a click.
@@ -82,10 +83,12 @@ export function sandbox(shared) {
   let player;
   const place = h("div", { class: "place" });
   const current = () => {
-    const node = nodeOf(chosen);
+    // Another tab may have changed the reader's code since the cluster has started.
+    const node = player?.programs[0].program ?? nodeOf(chosen);
     const { until, actions } = player?.scene ?? sceneOf(chosen);
+    const moves = (player ?? chosen).moves ?? undefined;
     return {
-      task: chosen.task.name, version: chosen.version, nodeCount: chosen.nodeCount, latency: chosen.latency, until, actions,
+      task: chosen.task.name, version: chosen.version, nodeCount: chosen.nodeCount, latency: chosen.latency, until, actions, moves,
       time: player?.isScripted ? Math.round(player.time) : undefined, ...(chosen.version === "own" ? node : {}),
     };
   };
@@ -98,7 +101,7 @@ export function sandbox(shared) {
   };
   /** Shows other settings, and forgets what the link or the reader has done. */
   const change = (/** @type {Partial<ReturnType<typeof settings>>} */ change) => {
-    chosen = { ...chosen, source: undefined, language: undefined, actions: undefined, time: undefined, until: UNTIL, ...change };
+    chosen = { ...chosen, source: undefined, language: undefined, actions: undefined, moves: undefined, time: undefined, until: UNTIL, ...change };
     if (chosen.version === "solution" && !chosen.task.solution.javascript) chosen.version = "start";
     show();
     showInAddress("sandbox", current());

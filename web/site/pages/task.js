@@ -6,8 +6,9 @@ import { codeBlock } from "../editor.js";
 import { lawsArgued } from "../laws.js";
 import { measurements } from "../measure.js";
 import { newProject } from "../options.js";
-import { isSolved, language } from "../progress.js";
+import { isSolved } from "../progress.js";
 import { reference } from "../reference.js";
+import { follow } from "../storage.js";
 import { PARTS, find, ofPart } from "../tasks.js";
 import { nextTopic, teaching, topicFigure } from "../topic.js";
 import { Workbench } from "../workbench.js";
@@ -29,9 +30,11 @@ export function taskPage(name, shared) {
   bench.onran = (node) => figure.show("own", { node });
   // A shared link is about its code, which stands below the text.
   if (shared.source) requestAnimationFrame(() => bench.element.scrollIntoView());
+  const mark = h("span", { hidden: !isSolved(task.name) }, " · solved");
+  follow(mark, () => { mark.hidden = !isSolved(task.name); });
   return h("article", { class: "task" },
     h("header", {},
-      h("p", { class: "kicker" }, `${part?.title} · task ${siblings.indexOf(task) + 1} of ${siblings.length}`, isSolved(task.name) && " · solved"),
+      h("p", { class: "kicker" }, `${part?.title} · task ${siblings.indexOf(task) + 1} of ${siblings.length}`, mark),
       h("h1", {}, task.title),
       h("button", { type: "button", class: "quiet", onclick: () => toEditor(bench) }, "Skip to the editor")),
     teaching(task, figure),
@@ -48,7 +51,7 @@ export function taskPage(name, shared) {
 /** @param {Workbench} bench */
 function toEditor(bench) {
   bench.element.scrollIntoView();
-  bench.editor.view.focus();
+  bench.draft.editor.view.focus();
 }
 
 /** Hints open one by one, in the reader's language. The solution stands beside the reader's own code.
@@ -60,15 +63,15 @@ function hints(task, bench) {
   const whole = h("details", { class: "solution", ontoggle: () => showSolution() }, h("summary", {}, "Solution"), prose(task.why ?? ""), solution);
   const showSolution = () => {
     if (!whole.open) return;
-    const chosen = language();
+    const chosen = bench.draft.language;
     /** @type {[string, string][]} */
     const programs = [["Your code", bench.program.source], ["Solution", task.solution[chosen]]];
     solution.replaceChildren(...programs.map(([title, source]) => h("figure", {}, h("figcaption", {}, title), codeBlock(source, chosen, title))));
   };
   const [calls, places] = [h("div", {}), task.hints.map(() => h("div", {}))];
   bench.onlanguage = () => {
-    places.forEach((place, index) => place.replaceChildren(prose(task.hints[index][language()])));
-    calls.replaceChildren(reference(language()));
+    places.forEach((place, index) => place.replaceChildren(prose(task.hints[index][bench.draft.language])));
+    calls.replaceChildren(reference(bench.draft.language));
     showSolution();
   };
   bench.onlanguage();

@@ -12,6 +12,7 @@ use quipu_harness::report::page::{self, PageData, RunLabels};
 use quipu_harness::report::{results, summary};
 use quipu_harness::run::shrink::{Budget, Effort, ScriptedRun, shrink, shrink_program};
 use quipu_harness::run::world_seed;
+use quipu_harness::workload::is_unavailability;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
@@ -56,6 +57,8 @@ pub struct Explored {
     pub done: u64,
     /// The number of seeds without a valid verdict.
     pub failed: u64,
+    /// The number of failed seeds without a wrong result: the nodes did not answer enough requests in time.
+    pub unanswered: u64,
     /// The first seed that failed.
     pub first_failure: Option<u64>,
     /// The number of failed seeds before `first_wrong`. They pass with a longer quiet time. Counted only with
@@ -124,6 +127,8 @@ pub fn many(
         };
 
         explored.failed += 1;
+        let kinds = &failed.checked.kinds;
+        explored.unanswered += u64::from(kinds.iter().all(|kind| is_unavailability(kind)));
         explored.first_failure.get_or_insert(seed);
         if may_be_slow && explored.first_wrong.is_none() {
             if failed.is_late(subject) {
