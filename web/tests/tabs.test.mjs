@@ -268,3 +268,28 @@ test("a full storage is reported, keeps the saved code, and still lets the new c
   await tab.locator(".unsaved").waitFor({ state: "hidden" });
   assert.deepEqual(await stored(), ["// new!", "// saved before the storage was full"]);
 });
+
+test("two tasks can be solved with the keyboard alone", async (t) => {
+  const [tab] = await twoTabs(t);
+  const activate = async (words, key = "Tab") => {
+    const isThere = () => tab.evaluate((words) => new RegExp(words).test(document.activeElement.matches("a, button") ? document.activeElement.textContent : ""), words);
+    for (let presses = 0; !(await isThere()); presses += 1) {
+      assert.ok(presses < 100, `${key} does not reach ${words}`);
+      await tab.keyboard.press(key);
+    }
+    await tab.keyboard.press("Enter");
+  };
+
+  await visit(tab, "");
+  await activate("^Start with the first task");
+  for (const task of readTasks().slice(0, 2)) {
+    await tab.locator("h1", { hasText: task.title }).waitFor();
+    await activate("^Skip to the editor");
+    await tab.keyboard.press("ControlOrMeta+A");
+    await tab.keyboard.insertText(task.solution.javascript);
+    await tab.keyboard.press("Escape");
+    await activate("^Check$", "Shift+Tab");
+    await tab.locator(".solved-panel").waitFor();
+    await activate("^Next: ");
+  }
+});

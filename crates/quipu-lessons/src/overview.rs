@@ -62,7 +62,8 @@ struct Questions {
     title: String,
     /// The headings of a question's `choices`.
     columns: [String; 4],
-    questions: Vec<Question>,
+    #[serde(rename = "questions")]
+    entries: Vec<Question>,
 }
 
 #[derive(Deserialize)]
@@ -85,7 +86,7 @@ fn questions(quipu: &str) -> Vec<String> {
     let [_, _, cost_label, case_label] = &page.columns;
 
     let mut blocks = vec![format!("# {}", page.title)];
-    for question in page.questions {
+    for question in page.entries {
         blocks.push(format!("## {}", question.text));
         blocks.push(question.short);
         for [name, how, cost, case] in question.choices {

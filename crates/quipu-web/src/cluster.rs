@@ -222,7 +222,7 @@ fn messages(recording: &Recording) -> Vec<Message> {
             (Endpoint::Node(_), Endpoint::Node(_)) => ("peer", !message.is_verbatim),
             (Endpoint::Client(_), _) => ("request", false),
             (_, Endpoint::Client(_)) => ("reply", false),
-            _ => ("service", message.body["type"] == "error"),
+            _ => ("service", message.body()["type"] == "error"),
         };
         Message {
             from: message.from.to_string(),
@@ -232,7 +232,7 @@ fn messages(recording: &Recording) -> Vec<Message> {
             body: if uses_label {
                 label_to_body(&event.label)
             } else {
-                message.body.clone()
+                message.body().clone()
             },
             kind,
         }
@@ -288,7 +288,7 @@ fn replies(recording: &Recording) -> Vec<Answered> {
         Some(Answered {
             request,
             at: message.arrived?,
-            body: message.body.clone(),
+            body: message.body().clone(),
         })
     });
 

@@ -58,7 +58,8 @@ export function drawMerge(step, { nodes, usesMax, states }, workload) {
  * @param {string | false} [caption]
  */
 export function drawTable(label, titles, rows, caption = false) {
-  return h("table", { "aria-label": label },
+  const words = rows.flatMap((row) => row.querySelector("th")?.textContent?.split(" ") ?? []);
+  return h("table", { "aria-label": label, style: `--longest-word: ${Math.min(Math.max(0, ...words.map(({ length }) => length)), 10)}` },
     caption && h("caption", {}, caption),
     h("thead", {}, h("tr", {},
       h("th", { scope: "col" }, h("span", { class: "unseen" }, "entry")),

@@ -63,9 +63,11 @@ export class Network {
     }
     const { messages, waiting, nodes, letters } = player.traces[this.index];
     const moving = player.isByHand ? [] : messages.filter((message) => message.sent <= player.time && player.time < message.end);
-    this.labels = [];
+    const dots = moving.map((message) => this.dot(message, letters.get(message.request)));
+    // No label may cover a letter.
+    this.labels = dots.filter(({ letter }) => letter).map(({ x, y }) => ({ x, y: y + 4, half: 8 }));
     const arrival = step?.from in this.x && step.node in this.x && step.from !== step.node && !player.isCut(step.from, step.node) ? [this.arrival(step.from, step.node)] : [];
-    this.messages.replaceChildren(...arrival, ...moving.map((message) => this.message(message, nodes, letters.get(message.request))), ...waiting.flatMap((message) => this.parked(message, waiting)));
+    this.messages.replaceChildren(...arrival, ...moving.map((message, index) => this.message(message, nodes, dots[index])), ...waiting.flatMap((message) => this.parked(message, waiting)));
   }
 
   /** An arrow along the link on which a message has arrived. */
@@ -123,22 +125,28 @@ export class Network {
     return element;
   }
 
-  /** A message on its way. One to or from a store bears the `letter` of its request, and has its label wherever there is room. */
-  message({ from, to, sent, end, arrived, reach, news, kind, body }, nodes, letter) {
+  /** The place of a message on its way. One to or from a store bears the `letter` of its request. */
+  dot({ from, to, sent, end, reach }, letter) {
     const progress = (this.player.time - sent) / (end - sent);
     // A letter stays outside the node and the store, so that it can be read all the way.
     const last = letter ? this.shortOf(from, to, RADIUS + 14) : 1;
     const { x, y } = this.point(from, to, 1 - last + (2 * last - 1) * progress * reach);
     const isRight = this.x[to] > this.x[from];
-    const at = y + (isRight ? -4 : 4);
-    const [text, baseline] = [label({ body, kind }, nodes), at + (isRight ? -9 : 17) + (letter ? (isRight ? -3 : 3) : 0)];
+    return { x, y: y + (isRight ? -4 : 4), isRight, progress, letter };
+  }
+
+  /** A message on its way. One with a letter has its label wherever there is room. */
+  message({ from, to, arrived, news, kind, body }, nodes, { x, y: at, isRight, progress, letter }) {
+    const text = label({ body, kind }, nodes);
     const middle = letter ? this.between(from, to, x, text) : x;
-    const isLabelled = (letter || (news && progress > 0.25 && progress < 0.75)) && this.claim(text, middle, baseline);
+    const offsets = letter ? [12, 25].map((gap) => (isRight ? -gap : gap + 8)) : [isRight ? -9 : 17];
+    const isWanted = letter || (news && progress > 0.25 && progress < 0.75);
+    const baseline = isWanted && offsets.map((offset) => at + offset).find((y) => y >= LINE / 2 && this.claim(text, middle, y));
     const author = nodes.indexOf(kind === "service" && !nodes.includes(from) ? to : from);
     return svg("g", { class: news ? "news" : "old", style: `--dye: var(--dye-${author % 6}); opacity: ${arrived === null ? Math.min(1, 2 - 2 * progress) : 1}` },
       svg("circle", { cx: x, cy: at, r: letter ? 8 : news ? 5 : 2.5 }),
       letter && svg("text", { class: "on-dot", x, y: at + 4 }, letter),
-      isLabelled && svg("text", { x: middle, y: baseline }, text));
+      typeof baseline === "number" && svg("text", { x: middle, y: baseline }, text));
   }
 
   /** Moves the middle of a label towards the middle of its link, until the label is clear of both ends. */

@@ -25,22 +25,29 @@ const CHUNK = 5_000_000;
  * @param {number} seed selects the hash functions
  */
 export async function countViewers(seed) {
-  const [bucketKey, rankKey] = [hash(2 * seed), hash(2 * seed + 1)];
   const ranks = new Uint8Array(BUCKETS);
   for (let first = 0; first < VIEWERS; first += CHUNK) {
-    const lowest = Math.min(...ranks);
-    for (let viewer = first; viewer < first + CHUNK; viewer += 1) {
-      const rank = Math.clz32(hash(viewer ^ rankKey)) + 1;
-      // Most viewers change no bucket, and need no second hash.
-      if (rank <= lowest) continue;
-      const bucket = hash(viewer ^ bucketKey) % BUCKETS;
-      ranks[bucket] = Math.max(ranks[bucket], rank);
-    }
+    addViewers(ranks, first, hash(2 * seed), hash(2 * seed + 1));
     await new Promise((resume) => setTimeout(resume));
   }
 
   const sum = ranks.reduce((total, rank) => total + 2 ** -rank, 0);
   return ((0.7213 / (1 + 1.079 / BUCKETS)) * BUCKETS * BUCKETS) / sum;
+}
+
+/**
+ * Adds a chunk of viewers to the buckets. A viewer's ID is hashed with one key for its bucket, and with another for its rank.
+ * @type {(ranks: Uint8Array, first: number, bucketKey: number, rankKey: number) => void}
+ */
+function addViewers(ranks, first, bucketKey, rankKey) {
+  const lowest = Math.min(...ranks);
+  for (let viewer = first; viewer < first + CHUNK; viewer += 1) {
+    const rank = Math.clz32(hash(viewer ^ rankKey)) + 1;
+    // Most viewers change no bucket, and need no second hash.
+    if (rank <= lowest) continue;
+    const bucket = hash(viewer ^ bucketKey) & (BUCKETS - 1);
+    ranks[bucket] = Math.max(ranks[bucket], rank);
+  }
 }
 
 /** The finalizer of MurmurHash3, which spreads every bit.
@@ -50,5 +57,5 @@ function hash(number) {
   let bits = number;
   bits = Math.imul(bits ^ (bits >>> 16), 0x85ebca6b);
   bits = Math.imul(bits ^ (bits >>> 13), 0xc2b2ae35);
-  return (bits ^ (bits >>> 16)) >>> 0;
+  return bits ^ (bits >>> 16);
 }

@@ -203,6 +203,18 @@ fn trace_values(run: &Run) -> Option<(Arrivals, f64)> {
     let mut sent_at = BTreeMap::new();
     let (mut delivered, mut redundant) = (0_u64, 0_u64);
     for event in &run.trace {
+        // A request can queue behind other messages, and its node holds the value only from its arrival.
+        if event.from.is_client() && event.kind == TraceKind::Received {
+            for number in numbers_in(run.bodies.get(event.id)?) {
+                if let Some(first) = arrivals
+                    .get_mut(&number)
+                    .and_then(|it| it.get_mut(&event.to))
+                {
+                    first.at = event.at;
+                }
+            }
+        }
+
         let (Endpoint::Node(_), Endpoint::Node(_)) = (event.from, event.to) else {
             continue;
         };

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use quipu_harness::history::{NemesisKind, Workload};
-use quipu_harness::text::{counted, printable};
+use quipu_harness::text::printable;
 use quipu_sim::Endpoint;
 use serde_json::{Value as Json, json};
 
@@ -25,10 +25,13 @@ use super::updates::{delete, element, insert, item, normalized, remove_item};
 /// The number of changes that a node makes in one phase.
 const CHANGES: usize = 300;
 
+/// The latency in milliseconds. The changes follow each other so quickly that few rounds of gossip carry the large states.
+const LATENCY: f64 = 0.05;
+
 /// The number of characters that one request inserts or deletes.
 const WORD: usize = 10;
 
-/// The number of the first messages on each link that arrive again at the end, and of those just before the partition.
+/// The number of the first messages on each link that arrive again at the end. So does the last one before the partition.
 const OLD_MESSAGES: usize = 3;
 
 /// The requests of the scene, and the values that they lead to.
@@ -48,7 +51,7 @@ pub(super) fn check(
     stage: &Stage<'_>,
     has_partition: bool,
 ) -> Result<Option<String>, SubjectError> {
-    let (result, _) = stage.play(stage.cluster(1.0), |player| {
+    let (result, _) = stage.play(stage.cluster(LATENCY), |player| {
         let mut session = Session::new(player);
         // Only test runs with partitions set a deadline for recovery.
         if !stage.options.nemesis.contains(&NemesisKind::Partition) {
@@ -189,9 +192,9 @@ impl Script {
                 Self {
                     before: requests(),
                     value_before: json!(sum),
-                    near: requests(),
+                    near: vec![add(1)],
                     far: requests(),
-                    value_after: json!(3 * sum),
+                    value_after: json!(2 * sum + 1),
                 }
             }
         }
@@ -213,8 +216,8 @@ fn old_messages(session: &mut Session<'_, '_>, since: f64) -> Vec<Action> {
 
     let mut actions = Vec::new();
     for ((from, to), bodies) in by_link {
-        let last = bodies.iter().rev().take(OLD_MESSAGES);
-        for body in bodies.iter().take(OLD_MESSAGES).chain(last) {
+        let (first, rest) = bodies.split_at(OLD_MESSAGES.min(bodies.len()));
+        for body in first.iter().chain(rest.last()) {
             let body = (*body).clone();
             actions.push(Action::Send { from, to, body });
         }
@@ -225,7 +228,10 @@ fn old_messages(session: &mut Session<'_, '_>, since: f64) -> Vec<Action> {
 /// Counts requests of one kind, and shows the first.
 fn describe(requests: &[Json]) -> String {
     let first = printable(&requests[0].to_string(), 60);
-    format!("{} such as `{first}`", counted(requests.len(), "request"))
+    match requests.len() {
+        1 => format!("`{first}`"),
+        count => format!("{count} requests such as `{first}`"),
+    }
 }
 
 /// Says how a large value differs from the expected one, as a verb phrase.

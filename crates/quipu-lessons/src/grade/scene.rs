@@ -2,6 +2,7 @@
 //!
 //! Times are milliseconds since the nodes have started.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -75,10 +76,29 @@ pub struct Message {
     pub text: String,
     /// True for a message between nodes whose sender wrote `text` itself. Built-in nodes do not send JSON.
     pub is_verbatim: bool,
+    /// [`Self::body`] and [`Self::number`]. Most messages of a long scene are never looked into.
+    parsed: OnceCell<(Json, Option<i64>)>,
+}
+
+impl Message {
     /// The body without `msg_id` and `in_reply_to`.
-    pub body: Json,
+    pub fn body(&self) -> &Json {
+        &self.parsed().0
+    }
+
     /// The `in_reply_to` or else the `msg_id`, which pairs a request to a store with its answer.
-    pub number: Option<i64>,
+    pub fn number(&self) -> Option<i64> {
+        self.parsed().1
+    }
+
+    fn parsed(&self) -> &(Json, Option<i64>) {
+        self.parsed.get_or_init(|| {
+            let mut body: Json = serde_json::from_str(&self.text).unwrap_or_default();
+            let mut take = |name| body.as_object_mut()?.remove(name)?.as_i64();
+            let (msg_id, in_reply_to) = (take("msg_id"), take("in_reply_to"));
+            (body, in_reply_to.or(msg_id))
+        })
+    }
 }
 
 /// Everything that has happened in a scene.
@@ -113,7 +133,7 @@ impl Recording {
 
     /// The body of [`Self::reply`]; null without one.
     pub fn reply_body(&self, client: u32) -> &Json {
-        self.reply(client).map_or(&Json::Null, |reply| &reply.body)
+        self.reply(client).map_or(&Json::Null, Message::body)
     }
 
     /// The messages between nodes.
@@ -134,10 +154,6 @@ impl Recording {
         }
         self.message_indices.insert(event.id, index);
 
-        let mut body: Json = serde_json::from_str(text).unwrap_or_default();
-        let mut take = |name| body.as_object_mut()?.remove(name)?.as_i64();
-        let msg_id = take("msg_id");
-        let in_reply_to = take("in_reply_to");
         self.messages.push(Message {
             from: event.from,
             to: event.to,
@@ -146,8 +162,7 @@ impl Recording {
             is_lost: false,
             text: text.to_owned(),
             is_verbatim: bodies.evidence(event.id).is_some(),
-            body,
-            number: in_reply_to.or(msg_id),
+            parsed: OnceCell::new(),
         });
     }
 
@@ -269,7 +284,7 @@ impl Player<'_> {
             .iter()
             .map(|(at, _)| *at)
             .fold(self.now(), f64::max);
-        let mut pause = 1.0;
+        let mut pause = 0.25;
         loop {
             at = until.min(at + pause);
             pause *= 2.0;

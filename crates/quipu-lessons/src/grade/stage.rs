@@ -173,7 +173,7 @@ pub(super) fn calls(recording: &Recording) -> Vec<Call<'_>> {
         .iter()
         .filter(|message| matches!(message.from, Endpoint::Service(_)));
     let answers: BTreeMap<_, _> = answers
-        .map(|answer| ((answer.to, answer.number), &answer.body))
+        .map(|answer| ((answer.to, answer.number()), answer.body()))
         .collect();
 
     let calls = recording.messages.iter().filter_map(|message| {
@@ -181,14 +181,14 @@ pub(super) fn calls(recording: &Recording) -> Vec<Call<'_>> {
             return None;
         };
         let answer = answers
-            .get(&(message.from, message.number))
+            .get(&(message.from, message.number()))
             .copied()
             .unwrap_or(&Json::Null);
         Some(Call {
             node,
             service,
             at: message.sent,
-            body: &message.body,
+            body: message.body(),
             answer,
         })
     });

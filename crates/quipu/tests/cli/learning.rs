@@ -105,14 +105,14 @@ fn only_a_terminal_gets_the_pager() {
     let terminal = ["python3", "-c", "import pty, sys; pty.spawn(sys.argv[1:])"];
     let pager = "sed 's/^/paged: /'";
 
-    let paged = shown(pager, &terminal);
-    assert!(paged.lines().count() > 100, "{paged}");
+    let output = shown(pager, &terminal);
+    assert!(output.lines().count() > 100, "{output}");
     assert!(
-        paged.lines().all(|line| line.starts_with("paged: ")),
-        "{paged}"
+        output.lines().all(|line| line.starts_with("paged: ")),
+        "{output}"
     );
     for direct in [shown(pager, &[]), shown("", &terminal)] {
-        assert_eq!(direct.lines().count(), paged.lines().count());
+        assert_eq!(direct.lines().count(), output.lines().count());
         assert!(!direct.contains("paged"), "{direct}");
     }
 }

@@ -76,8 +76,8 @@ fn grows_with_removals(stage: &Stage<'_>) -> Option<bool> {
         let last = recording
             .between_nodes()
             .rfind(|message| message.from == Endpoint::Node(0))?;
-        (last.sent > 4000.0 && last.body.as_object()?.len() > 1)
-            .then(|| last.body.to_string().len())
+        (last.sent > 4000.0 && last.body().as_object()?.len() > 1)
+            .then(|| last.body().to_string().len())
     };
 
     let few = 10;

@@ -88,7 +88,7 @@ fn sent_by(recording: &Recording, node: u16) -> impl Iterator<Item = &Message> {
 
 fn amounts_sent_by(recording: &Recording, node: u16) -> BTreeSet<i64> {
     sent_by(recording, node)
-        .flat_map(|message| amounts_in(&message.body))
+        .flat_map(|message| amounts_in(message.body()))
         .collect()
 }
 
@@ -96,7 +96,7 @@ fn amounts_sent_by(recording: &Recording, node: u16) -> BTreeSet<i64> {
 pub(super) fn sends_integers(stage: &Stage<'_>) -> Result<bool, SubjectError> {
     Ok(replication(stage)?
         .between_nodes()
-        .any(|message| !amounts_in(&message.body).is_empty()))
+        .any(|message| !amounts_in(message.body()).is_empty()))
 }
 
 /// True if each writer sends the total of its own increments.
@@ -142,7 +142,7 @@ fn merges_by_maximum(stage: &Stage<'_>, sign: i64) -> Result<bool, SubjectError>
         player.request(100.0, 0, add(sign * real));
         let recording = player.run_until(at);
         let message = sent_by(recording, 0)
-            .find(|message| amounts_in(&message.body).contains(&real))?
+            .find(|message| amounts_in(message.body()).contains(&real))?
             .clone();
         let Endpoint::Node(to) = message.to else {
             return None;
@@ -180,7 +180,7 @@ fn merges_by_maximum(stage: &Stage<'_>, sign: i64) -> Result<bool, SubjectError>
 /// The time of the last message in which a node passes on the total of another one.
 fn last_relay(stage: &Stage<'_>) -> Result<Option<f64>, SubjectError> {
     let relays = |message: &&Message| {
-        let amounts = amounts_in(&message.body);
+        let amounts = amounts_in(message.body());
         WRITERS
             .into_iter()
             .any(|node| message.from != Endpoint::Node(node) && amounts.contains(&totals(node).0))
