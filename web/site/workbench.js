@@ -291,7 +291,9 @@ export class Workbench {
    */
   report(program, run, line) {
     this.onran(program);
-    if (program.language !== this.draft.language || program.source !== this.draft.editor.source) return;
+    if (program.language !== this.draft.language || program.source !== this.draft.editor.source) {
+      return this.results.prepend(h("p", { class: "hint" }, "You have changed the code meanwhile. This result is for the code as it was before."));
+    }
     this.draft.editor.mark(line ?? null);
     this.lastRun = run;
     showInAddress(this.path, this.shared);

@@ -66,14 +66,14 @@ const inOrder = (letters, parent = "") => Object.keys(letters).filter((name) => 
   .flatMap((name) => [...(letters[name].deleted ? [] : [name]), ...inOrder(letters, name)]);`],
     ["heavy-load", "remembers the ID of every add", withEvents({})],
     ["heavy-load", "remembers the newest IDs", withEvents({ remembers: 2 * LIMIT }), /arrived a second time/],
-    ["heavy-load", "repeats its newest adds", withEvents({ repeats: LIMIT }), /While n4 was cut off/],
+    ["heavy-load", "repeats its newest adds", withEvents({ repeats: LIMIT }), /links were cut/],
     ["local-reads", "remembers the newest IDs", withEvents({ remembers: LIMIT }), /arrived a second time/],
   ];
   for (const [task, field] of [["or-set", "adds"], ["mv-register", "values"], ["cart", "lines"]]) {
     nodes.push(
       [task, "keeps every tombstone", withTombstones(changed, task, field, {})],
-      [task, "keeps its newest tombstones", withTombstones(changed, task, field, { keeps: LIMIT }), /was cut off.* wrongly showed/],
-      [task, "sends its newest tombstones", withTombstones(changed, task, field, { sends: LIMIT }), /was cut off.* wrongly showed/],
+      [task, "keeps its newest tombstones", withTombstones(changed, task, field, { keeps: 2 * LIMIT - 10 }), /links were cut.* wrongly showed/],
+      [task, "sends its newest tombstones", withTombstones(changed, task, field, { sends: LIMIT }), /links were cut.* wrongly showed/],
       [task, "sends its newest tags", withTombstones(changed, task, field, { adds: LIMIT }), /lacked/]);
   }
   return nodes;

@@ -20,11 +20,13 @@ pub(crate) struct Pager(Child);
 impl Pager {
     /// Starts the pager, unless stdout is no terminal or `PAGER` is empty.
     pub(crate) fn start() -> Option<Self> {
-        let command = env::var_os("PAGER").unwrap_or_else(|| DEFAULT.into());
+        let mut command = env::var_os("PAGER").unwrap_or_else(|| DEFAULT.into());
         if command.is_empty() || !stdout().is_terminal() {
             return None;
         }
 
+        // The shell reports a pager that does not exist, and the text follows.
+        command.push("\n[ $? -ne 127 ] || exec cat");
         let mut shell = Command::new("sh");
         shell.arg("-c").arg(command).stdin(Stdio::piped());
         shell.env("LESS", env::var_os("LESS").unwrap_or_else(|| LESS.into()));

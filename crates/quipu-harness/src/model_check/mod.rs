@@ -122,7 +122,7 @@ fn find_failure(
     coverage: &mut Coverage,
 ) -> Result<Option<Counterexample>, Halt> {
     // A lost update is the more basic mistake, so a counter that may have both is searched for that first.
-    let mut stale = timers::stale_final_read(nodes, spec, coverage)?;
+    let mut stale = timers::stale_final_read(nodes, spec, false, coverage)?;
     if let Some(found) = stale.take_if(|it| !it.has_blind_write()) {
         return Ok(Some(found));
     }
@@ -134,6 +134,9 @@ fn find_failure(
 
     let mut interleavings = interleavings::Search::new(spec, limits, scenarios);
     if let Some(found) = interleavings.run(nodes, Stage::First, coverage)?.or(stale) {
+        return Ok(Some(found));
+    }
+    if let Some(found) = timers::stale_final_read(nodes, spec, true, coverage)? {
         return Ok(Some(found));
     }
     if let Some(found) = schedules::list_commit(nodes, spec, coverage)? {

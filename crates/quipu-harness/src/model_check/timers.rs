@@ -4,7 +4,7 @@
 //! and no rival. These schedules aim at it directly:
 //!
 //! ```text
-//! stale polls        add 1 ── 16 stale answers for each node ── final reads
+//! stale polls        add 1, or two adds with a pause ── 16 stale answers for each node ── final reads
 //! held write         add 1 ── a timer reads, maybe stale ── add 4 ── the timer's write arrives ── final reads
 //! held answer        add 1 ── a timer reads ── add 4 ── the answer arrives ── add 8 ── final reads
 //! ```
@@ -43,10 +43,12 @@ const MAX_STEPS: usize = 300;
 /// Adds once, and keeps the other nodes behind for as long as bad luck can. Returns the execution if a stale answer
 /// makes a final read wrong.
 ///
-/// This is the usual failure of a flaky counter, and it takes one execution.
+/// This is the usual failure of a flaky counter, and it takes one execution. With `is_warm`, all nodes have seen an earlier
+/// add. An old state then has the counter's keys, so a swap that would create one does not bring its node up to date.
 pub(super) fn stale_final_read(
     nodes: &mut Nodes<'_>,
     spec: &Spec,
+    is_warm: bool,
     coverage: &mut Coverage,
 ) -> Result<Option<Counterexample>, Halt> {
     if !spec.has_stores() || !spec.may_lag() {
@@ -57,7 +59,15 @@ pub(super) fn stale_final_read(
     spec.convergence_timeout = spec.quiet_time;
     let found = confirm(nodes, &|nodes| {
         let mut cluster = play(nodes, &spec, Some(Recording::default()), &|nodes, it| {
-            it.call(nodes, 0, &Action::Add(1)).map(drop)
+            it.call(nodes, 0, &Action::Add(1))?;
+            if is_warm {
+                it.stay_quiet(nodes, spec.quiet_time)?;
+                for node in it.nodes() {
+                    it.call(nodes, node, &Action::Read)?;
+                }
+                it.call(nodes, 0, &Action::Add(2))?;
+            }
+            Ok(())
         })?;
         cluster.stale_polls = cluster.nodes().map(|node| (node, STALE_POLLS)).collect();
         cluster.idle_nodes_lag = true;

@@ -101,13 +101,15 @@ impl Catalog {
     /// The runs, newest first. Directories without readable results are left out.
     fn runs(&self) -> Vec<ListedRun> {
         let mut found: Vec<(SystemTime, PathBuf)> = Vec::new();
-        for run in subdirectories(&self.path)
-            .iter()
-            .flat_map(|workload| subdirectories(workload))
-        {
-            let failures = [SEARCH, PLACED_FAULT, SEEDED_RUN].map(|name| run.join(name));
-            let has_results = |dir: &PathBuf| dir.join("results.json").exists();
-            let run = failures.into_iter().find(has_results).unwrap_or(run);
+        // With `--out`, a run may stand in the place of a workload.
+        let runs = subdirectories(&self.path).into_iter().flat_map(|child| {
+            if results_of(&child).is_empty() {
+                subdirectories(&child)
+            } else {
+                vec![child]
+            }
+        });
+        for run in runs.flat_map(|run| results_of(&run)) {
             let modified = run
                 .join("results.json")
                 .metadata()
@@ -169,6 +171,25 @@ impl Catalog {
         let _ = std::os::unix::fs::symlink(target, &temporary)
             .and_then(|()| fs::rename(&temporary, &link));
         let _ = fs::remove_file(&temporary);
+    }
+}
+
+/// The directories at or in that of a run whose results are listed. If a challenge has saved another failure, its official
+/// run is listed only if that has failed too, so that no row contradicts the verdict.
+fn results_of(run: &Path) -> Vec<PathBuf> {
+    let verdict = |dir: &Path| {
+        let text = fs::read(dir.join("results.json")).ok()?;
+        Some(serde_json::from_slice::<Results>(&text).ok()?.valid)
+    };
+    let has_results = |dir: &Path| dir.join("results.json").exists();
+    let mut failures = [SEARCH, PLACED_FAULT, SEEDED_RUN]
+        .into_iter()
+        .map(|name| run.join(name));
+
+    match failures.find(|dir| has_results(dir)) {
+        Some(failure) if verdict(run) == Some(Json::Bool(false)) => vec![failure, run.to_owned()],
+        Some(failure) => vec![failure],
+        None => Vec::from_iter(has_results(run).then(|| run.to_owned())),
     }
 }
 

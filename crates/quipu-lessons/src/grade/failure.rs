@@ -355,8 +355,8 @@ fn step_lines(steps: &[&Line], length: Length) -> Vec<String> {
     let telling = most_telling(steps, length);
     let mut lines = window_lines(&telling, length);
     if telling.len() < steps.len() {
-        let count = counted(steps.len() - telling.len(), "more step");
-        lines.push(format!("  ({count} on the page)"));
+        let count = counted(steps.len() - telling.len(), "step");
+        lines.push(format!("  (the page has {count} more between these)"));
     }
     lines
 }

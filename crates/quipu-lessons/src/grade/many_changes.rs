@@ -3,7 +3,7 @@
 //! A test run has too few changes to fill such a memory. This scene has hundreds in each of its phases:
 //!
 //! ```text
-//! n0         ── makes changes ──┬── undoes or extends them ──┬── old messages arrive again
+//! n0         ── makes changes ──┬── undoes them, cut off ────┬── old messages arrive again
 //! last node  ───────────────────┴── makes others, cut off ───┴──
 //! ```
 
@@ -17,7 +17,7 @@ use serde_json::{Value as Json, json};
 use super::SubjectError;
 use super::edges::difference;
 use super::requirements::SLOW_RECOVERY;
-use super::scene::{Action, Link};
+use super::scene::Action;
 use super::session::{Deviation, Session};
 use super::stage::{Stage, add, read};
 use super::updates::{delete, element, insert, item, normalized, remove_item};
@@ -92,10 +92,10 @@ fn play(
     expect(session, &script.value_before, events)?;
     let old = old_messages(session, began);
 
-    for node in (0..far).filter(|_| has_partition) {
-        session
-            .player
-            .schedule(session.player.now(), Action::Cut(Link::Nodes(node, far)));
+    // A third node would remember some of what n0 forgets.
+    if has_partition {
+        let now = session.player.now();
+        stage.set_all_links(session.player, now, Action::Cut);
     }
     for (node, requests) in [(0, &script.near), (far, &script.far)] {
         for request in requests {
@@ -107,9 +107,9 @@ fn play(
     let events = format!(
         "{} n0 received {}, and n{far} received {}.",
         if has_partition {
-            format!("While n{far} was cut off,")
+            "While all links were cut,"
         } else {
-            "Without any fault,".to_owned()
+            "Without any fault,"
         },
         describe(&script.near),
         describe(&script.far)

@@ -111,6 +111,7 @@ fn only_a_terminal_gets_the_pager() {
         output.lines().all(|line| line.starts_with("paged: ")),
         "{output}"
     );
+    assert!(shown("no-such-pager", &terminal).contains("Optimistic UI"));
     for direct in [shown(pager, &[]), shown("", &terminal)] {
         assert_eq!(direct.lines().count(), output.lines().count());
         assert!(!direct.contains("paged"), "{direct}");

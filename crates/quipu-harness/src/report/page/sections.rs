@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::ops::Range;
 
 use super::data::{PageData, Verdict};
 use super::diagram::{diagram_svg, is_drawn};
@@ -133,7 +134,7 @@ pub(super) fn story(data: &PageData) -> String {
     };
     write!(section, "<div class='{class}'>").expect(TO_STRING);
     if !data.story.is_empty() {
-        write!(section, "<ol>{}</ol>", story_items(data)).expect(TO_STRING);
+        section.push_str(&story_list(data));
     }
     if let Some(picture) = picture {
         write!(
@@ -151,10 +152,25 @@ pub(super) fn story(data: &PageData) -> String {
     section
 }
 
-/// The sentences of the story as list items, each with the stderr of its step.
-fn story_items(data: &PageData) -> String {
+/// The sentences of the story. In a long one, those far before the marked step are folded.
+fn story_list(data: &PageData) -> String {
+    let length = data.story.len();
+    let folded = data.marked.unwrap_or(0).saturating_sub(STEPS_BEFORE_MARK);
+    if folded < STEPS_BEFORE_MARK {
+        return format!("<ol>{}</ol>", story_items(data, 0..length));
+    }
+    format!(
+        "<div><details><summary>{folded} earlier steps</summary><ol>{}</ol></details><ol start='{}'>{}</ol></div>",
+        story_items(data, 0..folded),
+        folded + 1,
+        story_items(data, folded..length)
+    )
+}
+
+/// Some sentences of the story as list items, each with the stderr of its step.
+fn story_items(data: &PageData, range: Range<usize>) -> String {
     let mut items = String::new();
-    for (index, text) in data.story.iter().enumerate() {
+    for (index, text) in range.clone().zip(&data.story[range]) {
         let text = escape(&shorten(text, MAX_ITEM_CHARS));
         if data.marked == Some(index) {
             write!(
@@ -177,6 +193,9 @@ fn story_items(data: &PageData) -> String {
     }
     items
 }
+
+/// The number of steps before the marked one that a long story shows at first.
+const STEPS_BEFORE_MARK: usize = 15;
 
 /// The maximum length of a sentence in a list.
 const MAX_ITEM_CHARS: usize = 400;

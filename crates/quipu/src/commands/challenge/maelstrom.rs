@@ -3,7 +3,7 @@
 //! A quick refusal cancels the official run. If that test allows the failure, luck decides it, and one run would say
 //! little. Otherwise a simulation of it answers the question, after the story has been printed.
 
-use quipu_harness::check::Validity;
+use quipu_harness::check::{CauseKind, Validity};
 use quipu_harness::history::{Options, Run};
 use quipu_harness::model_check::Breakdown;
 use quipu_lessons::grade::challenge::{Clock, Job, Outcome, Part, Runner};
@@ -34,7 +34,13 @@ pub(super) fn sentence(text: &Text<'_>) -> Option<&'static str> {
         checked.maelstrom != Validity::Valid
     };
     let is_rare = is_searched && run.history.len() > MAX_LIKELY_OPERATIONS;
-    let can_occur = !has_kill(run) && !is_rare && !needs_more_clients(official, run);
+    // A stale answer needs no overlap, although its run may have some.
+    let is_stale = checked
+        .causes
+        .first()
+        .is_some_and(|it| it.kind == CauseKind::StaleAnswer);
+    let needs_overlap = !is_stale && needs_more_clients(official, run);
+    let can_occur = !has_kill(run) && !is_rare && !needs_overlap;
 
     let verdict = match grade.attempt.maelstrom() {
         Some(verdict) => verdict,
@@ -58,7 +64,7 @@ pub(super) fn sentence(text: &Text<'_>) -> Option<&'static str> {
         Validity::Valid if !is_checked => {
             "valid: Fly's own test would pass, because it does not check this"
         }
-        Validity::Valid if needs_more_clients(official, run) => {
+        Validity::Valid if needs_overlap => {
             "valid: Fly's own test would pass, because it sends a node one request at a time"
         }
         Validity::Valid if can_occur => "valid: Fly's own test would pass this time, by luck",

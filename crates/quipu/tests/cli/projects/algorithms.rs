@@ -41,8 +41,8 @@ const WRONG_TIMERS: [&str; 3] = [
     "poll overwrites the count",
     "repair by a write",
 ];
-/// This one is right if it asks often enough in the quiet time.
-const LUCKY_TIMER: &str = "poll without a fence";
+/// These are right if they ask often enough in the quiet time.
+const LUCKY_TIMERS: [&str; 2] = ["poll without a fence", "poll with a swap to itself"];
 
 /// The periods of the timers, in milliseconds.
 pub(super) const PERIODS: [u32; 4] = [50, 200, 1000, 5000];
@@ -197,7 +197,7 @@ impl Algorithm {
         let names = CORRECT_TIMERS
             .into_iter()
             .chain(WRONG_TIMERS)
-            .chain([LUCKY_TIMER]);
+            .chain(LUCKY_TIMERS);
         names.map(move |name| Self::timer(name, period))
     }
 
@@ -213,7 +213,7 @@ impl Algorithm {
         match self.source {
             Source::Solution => true,
             Source::Counter => CORRECT_COUNTERS.contains(&self.name),
-            Source::Timer(period) if self.name == LUCKY_TIMER => period <= 1000,
+            Source::Timer(period) if LUCKY_TIMERS.contains(&self.name) => period <= 1000,
             Source::Timer(_) => CORRECT_TIMERS.contains(&self.name),
             Source::Starter | Source::EditedSolution(..) => false,
         }
@@ -225,7 +225,8 @@ impl Algorithm {
         let reads_stale = [
             "five reads without a fence",
             "swap of a read changes nothing",
-            LUCKY_TIMER,
+            LUCKY_TIMERS[0],
+            LUCKY_TIMERS[1],
             "repair by a write",
         ]
         .contains(&self.name);

@@ -51,9 +51,21 @@ async function tick(cx) {
     return cx.peers.forEach((peer) => cx.send(peer, { type: "count", owner: cx.me, count: own }));
   }
 
+  if (ALGORITHM === "poll with a swap to itself") return confirmCounts(cx);
   if (ALGORITHM !== "poll without a fence") await fence(cx);
   polled = await sum(cx);
   if (ALGORITHM === "poll overwrites the count") count = await cx.read(cx.me, 0);
+}
+
+/** Trusts a count if a swap from it to itself succeeds. */
+async function confirmCounts(cx) {
+  let total = 0;
+  for (const name of cx.nodes) {
+    const stored = await cx.read(name, 0);
+    if (!(await swap(cx, name, stored, stored))) return;
+    total += stored;
+  }
+  polled = total;
 }
 
 /** Copies the node's count into a map of all counts. */

@@ -18,6 +18,7 @@ fn a_wrong_timer_is_refused_with_its_cause() {
     for (name, period, cause) in [
         ("flush by a write", 5000, "Lost update"),
         ("poll without a fence", 5000, "Stale read"),
+        ("poll with a swap to itself", 5000, "Stale read"),
         ("poll overwrites the count", 200, "Lost update"),
         ("repair by a write", 50, "Lost update"),
     ] {
