@@ -88,7 +88,7 @@ pub fn report(
     page.lines
 }
 
-/// Markdown as lines, wrapped to `width` columns. Headings and lines of code and of tables keep their length.
+/// Markdown as lines, wrapped to `width` columns. Lines of code and of tables keep their length.
 pub fn markdown(text: &str, width: usize, bold: &dyn Fn(&str) -> String) -> Vec<String> {
     let mut lines = Vec::new();
     for (index, part) in format!("\n{text}").split("\n```").enumerate() {
@@ -104,7 +104,8 @@ pub fn markdown(text: &str, width: usize, bold: &dyn Fn(&str) -> String) -> Vec<
             .filter(|block| !block.is_empty())
         {
             if block.starts_with('#') {
-                lines.push(bold(block.trim_start_matches(['#', ' '])));
+                let heading = wrapped("", block.trim_start_matches(['#', ' ']), width, "");
+                lines.extend(heading.iter().map(|line| bold(line)));
             } else if block.starts_with('|') {
                 lines.extend(block.lines().map(str::to_owned));
             } else {

@@ -389,7 +389,9 @@ fn verdicts(root: &Path) -> Result<()> {
 
 /// Step `luck`: compares the verdicts of challenge 4 with many runs of its official test.
 fn luck(root: &Path) -> Result<()> {
-    run(rust_tests::runner_without_timeout(root, "cli")?.arg("projects::timers::"))
+    run(rust_tests::runner_without_timeout(root, "cli")?
+        .arg("projects::timers::")
+        .env("QUIPU_EXHAUSTIVE", "1"))
 }
 
 /// Step `samples`: no search has a ceiling here, and the shortest ones get more seeds than they ask for.

@@ -10,6 +10,7 @@ fn learn_and_new_list_the_same_outline() {
     let dir = TempDir::new();
     let names: Vec<_> = quipu_lessons::outline::topics()
         .map(|topic| topic.name.as_str())
+        .chain(["questions", "mistakes", "comparison"])
         .collect();
     for command in ["learn --no-progress", "new"] {
         let outcome = dir.quipu(command);

@@ -160,9 +160,9 @@ fn story_list(data: &PageData) -> String {
         return format!("<ol>{}</ol>", story_items(data, 0..length));
     }
     format!(
-        "<div><details><summary>{folded} earlier steps</summary><ol>{}</ol></details><ol start='{}'>{}</ol></div>",
+        "<div><details><summary>{folded} earlier steps</summary><ol>{}</ol></details>\
+         <ol style='counter-reset: step {folded}'>{}</ol></div>",
         story_items(data, 0..folded),
-        folded + 1,
         story_items(data, folded..length)
     )
 }

@@ -2,15 +2,15 @@
 //!
 //! The official test finds their mistakes only by luck. Challenge 4 must not depend on that.
 
+use std::env;
+
 use super::algorithms::{Algorithm, PERIODS};
 use super::habits::Habit;
 use super::quipu;
 
 const CHALLENGE: &str = "challenge 4 --virtual --bin p";
 
-/// The official test with 200 seeds.
-const OFFICIAL: &str = "explore -w g-counter --node-count 3 --rate 100 --time-limit 20 --nemesis partition --seeds 200 \
-                        --virtual --bin p";
+const OFFICIAL: &str = "explore -w g-counter --node-count 3 --rate 100 --time-limit 20 --nemesis partition --virtual --bin p";
 
 #[test]
 #[ignore = "needs node"]
@@ -37,15 +37,25 @@ fn a_wrong_timer_is_refused_with_its_cause() {
 
 /// Checks the checker: a counter that passes the challenge must pass the official test with each seed.
 #[test]
-#[ignore = "run by the step luck"]
+#[ignore = "needs node"]
 fn no_counter_passes_the_challenge_that_the_official_test_sometimes_fails() {
+    // The step `luck` of the release suite runs all of them.
+    let (algorithms, seeds) = if env::var_os("QUIPU_EXHAUSTIVE").is_some() {
+        (
+            PERIODS.into_iter().flat_map(Algorithm::timers).collect(),
+            200,
+        )
+    } else {
+        (vec![Algorithm::timer("poll with a fence", 5000)], 2)
+    };
+
     let mut wrong = Vec::new();
-    for algorithm in PERIODS.into_iter().flat_map(Algorithm::timers) {
+    for algorithm in algorithms {
         let name = algorithm.title();
         let dir = algorithm.project(Habit::None);
         let challenge = quipu(&dir, CHALLENGE);
         let passes = challenge.code == Some(0);
-        let official = passes.then(|| quipu(&dir, OFFICIAL));
+        let official = passes.then(|| quipu(&dir, &format!("{OFFICIAL} --seeds {seeds}")));
 
         let is_flaky = official.as_ref().is_some_and(|it| it.code != Some(0));
         println!("{name}: passes {passes}, flaky {is_flaky}");

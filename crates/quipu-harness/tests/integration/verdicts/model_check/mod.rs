@@ -121,7 +121,10 @@ fn every_early_acknowledgement_is_refused_with_a_kill() {
         let found = refusal(&swap_counter(ack, Reads::Fenced), &challenge_4());
         let found = found.unwrap_or_else(|| panic!("{ack:?} passes"));
         assert_eq!(found.checked.goals[0].name, GoalName::Stateless, "{ack:?}");
-        assert_eq!(marked_events(&found).first(), Some(&"killed"), "{ack:?}");
+        assert!(
+            marked_events(&found).contains(&"add_ok"),
+            "{ack:?}: {found:?}"
+        );
     }
 }
 

@@ -111,7 +111,8 @@ class Snapshot {
     if (configurable) {
       const getter = new Proxy(get, { apply: (_, self) => this.add(get.call(self)) });
       defineProperty(object, key, { get: getter, set: set && this.invalidating(set) });
-    } else if (set) {
+    } else if (set && get.name !== "deprecated") {
+      // A deprecated getter, such as `crypto.fips`, would print a warning into the node's log.
       const value = this.add(object[key]);
       this.#checks.push(() => is(object[key], value) || (Reflect.set(object, key, value) && is(object[key], value)));
     }

@@ -168,6 +168,10 @@ fn the_error_for_an_unsupported_program_has_cause_and_hint() {
         ),
         (
             project.executable("deno.js", "#!/usr/bin/env -S deno run\n"),
+            "only in Node",
+        ),
+        (
+            project.executable("perl", "#!/usr/bin/perl\n"),
             "unknown interpreter",
         ),
         (project.file("run.sh", "#!/bin/sh\n"), "chmod +x"),
