@@ -131,8 +131,9 @@ export class Workbench {
 
   /** The results before the first run. */
   welcome() {
-    if (this.draft.isLinked || this.repeatsCheck) return h("p", { class: "empty welcome" }, "Click Run to see what the author of the link saw.");
+    if (this.draft.isLinked) return h("p", { class: "empty welcome" }, "Click Run to see what the author of the link saw.");
     if (isSolved(this.task.name)) return h("div", {}, solvedPanel(this.task));
+    if (this.repeatsCheck) return h("p", { class: "empty welcome" }, "Click Run to repeat the last check of this code.");
     return h("p", { class: "empty welcome" }, "Run the node as it is. It fails, and the story of the run shows how. Then fix it, and click Check.");
   }
 
@@ -209,8 +210,8 @@ export class Workbench {
       const { program } = this;
       const options = { ...this.task.options, seed: this.seed++ };
       const result = await engine.test(program, options);
-      this.report(program, { seed: options.seed }, result.problem?.line ?? result.uncaught?.[0]?.line);
       this.results.replaceChildren(runResult(result));
+      this.report(program, { seed: options.seed }, result.problem?.line ?? result.uncaught?.[0]?.line);
       this.reveal();
       await this.examine(engine, program, result.problem);
       if (result.valid && !this.results.querySelector(".unmet")) this.results.append(h("p", {}, "One correct run proves little. Click Check to see whether the task is solved."));

@@ -290,6 +290,9 @@ test("two tasks can be solved with the keyboard alone", async (t) => {
     await tab.keyboard.press("Escape");
     await activate("^Check$", "Shift+Tab");
     await tab.locator(".solved-panel").waitFor();
+    await tab.waitForURL(/run=/);
+    await tab.reload();
+    await tab.locator(".solved-panel").waitFor();
     await activate("^Next: ");
   }
 });
