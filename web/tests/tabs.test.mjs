@@ -291,8 +291,10 @@ test("two tasks can be solved with the keyboard alone", async (t) => {
     await activate("^Check$", "Shift+Tab");
     await tab.locator(".solved-panel").waitFor();
     await tab.waitForURL(/run=/);
-    await tab.reload();
-    await tab.locator(".solved-panel").waitFor();
     await activate("^Next: ");
   }
+
+  // That page's address has the code and its check, like a link.
+  await tab.goBack();
+  await tab.locator(".solved-panel").waitFor();
 });
