@@ -83,8 +83,11 @@ pub(super) async fn log_in(
         let server = server.clone();
         let options = if is_tls_first {
             options.clone().tls_first()
-        } else {
+        } else if server.tls_required() {
             options.clone()
+        } else {
+            // The site's certificates alone do not ask for TLS: they may be meant for its clients.
+            options.clone().tls_optional()
         };
         attempts.push(async move {
             sleep(STAGGER * index).await;
