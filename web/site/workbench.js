@@ -42,7 +42,7 @@ export class Workbench {
    */
   drafts = new Map();
   /**
-   * What the code in the editor has last been through: the run with a seed, or a check that tries this seed first.
+   * The last test of the code in the editor: the run with a seed, or a check that tries this seed first.
    * @type {{ seed?: number, check?: boolean }}
    */
   lastRun = {};

@@ -75,7 +75,7 @@ pub(super) fn stale_final_read(
     })?;
     coverage.schedules += usize::from(found.is_none());
 
-    // The search of interleavings judges any other failure, with more patience.
+    // The search of interleavings judges any other failure, with a longer quiet time.
     Ok(found.filter(|found| {
         let mut causes = found.checked.causes.iter();
         causes.any(|cause| cause.kind == CauseKind::StaleAnswer)

@@ -1,4 +1,4 @@
-//! Where the messages of a run went: their types, and for a broadcast, how they spread its values.
+//! A breakdown of the messages of a run: their types, and for a broadcast, how they spread its values.
 //!
 //! Quipu does not know a program's messages. It assumes that one carries a value if its body has that number, and its
 //! sender has the value. If that does not explain how the values reached the nodes, it reports only the types.

@@ -352,10 +352,10 @@ fn mark(counterexample: &Counterexample, steps: &Steps) -> (Checked, Option<Mark
 /// The steps of a story, with a column for the value of each node. Wider values are printed below the step that leads to
 /// them. A long story is cut to the steps around the marked one.
 fn step_lines(steps: &[&Line], length: Length) -> Vec<String> {
-    let telling = most_telling(steps, length);
-    let mut lines = window_lines(&telling, length);
-    if telling.len() < steps.len() {
-        let count = counted(steps.len() - telling.len(), "step");
+    let shown = key_steps(steps, length);
+    let mut lines = window_lines(&shown, length);
+    if shown.len() < steps.len() {
+        let count = counted(steps.len() - shown.len(), "step");
         lines.push(format!("  (the page has {count} more between these)"));
     }
     lines
@@ -363,7 +363,7 @@ fn step_lines(steps: &[&Line], length: Length) -> Vec<String> {
 
 /// The steps of a brief story: those next to the marked one, then those of clients, faults and stale answers, and then
 /// the nearest others. A full story has all.
-fn most_telling<'a>(steps: &[&'a Line], length: Length) -> Vec<&'a Line> {
+fn key_steps<'a>(steps: &[&'a Line], length: Length) -> Vec<&'a Line> {
     if length == Length::Full {
         return steps.to_vec();
     }

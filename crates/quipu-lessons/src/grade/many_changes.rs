@@ -55,7 +55,7 @@ pub(super) fn check(
         let mut session = Session::new(player);
         // Only test runs with partitions set a deadline for recovery.
         if !stage.options.nemesis.contains(&NemesisKind::Partition) {
-            session.patience = 1000.0 * SLOW_RECOVERY;
+            session.timeout = 1000.0 * SLOW_RECOVERY;
         }
         play(stage, &mut session, has_partition)
     })?;

@@ -15,14 +15,14 @@ use super::updates::read_result;
 /// The milliseconds that the nodes get to start, and the first pause between two reads.
 const PAUSE: f64 = 100.0;
 
-/// The usual [patience](Session::patience).
-const PATIENCE: f64 = 60_000.0;
+/// The default of [`Session::timeout`].
+const TIMEOUT: f64 = 60_000.0;
 
 /// The user of a scene.
 pub(super) struct Session<'a, 'w> {
     pub(super) player: &'a mut Player<'w>,
     /// The milliseconds after which a node that shows another value counts as wrong, and not as slow.
-    pub(super) patience: f64,
+    pub(super) timeout: f64,
 }
 
 /// A node that does not show the expected value.
@@ -36,7 +36,7 @@ impl<'a, 'w> Session<'a, 'w> {
         player.run_until(PAUSE);
         Self {
             player,
-            patience: PATIENCE,
+            timeout: TIMEOUT,
         }
     }
 
@@ -61,13 +61,13 @@ impl<'a, 'w> Session<'a, 'w> {
         self.player.run_until(self.player.now() + millis);
     }
 
-    /// Reads `nodes`, with growing pauses, until all show `expected` or the patience has run out.
+    /// Reads `nodes`, with growing pauses, until all show `expected` or the timeout has passed.
     pub(super) fn await_value(
         &mut self,
         nodes: Range<u16>,
         expected: &Json,
     ) -> Result<(), Deviation> {
-        let timeout = self.player.now() + self.patience;
+        let timeout = self.player.now() + self.timeout;
         let mut pause = PAUSE;
         loop {
             self.wait(pause.min(timeout - self.player.now()));
