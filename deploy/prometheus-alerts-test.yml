@@ -294,11 +294,8 @@ tests:
       - { series: 'quipu_config_drift{instance="paris", check="settings"}', values: "0 1x20" }
       - { series: 'quipu_config_drift{instance="paris", check="modes"}', values: "0 1x20" }
       - { series: 'quipu_config_drift{instance="paris", check="users"}', values: "0 1x20" }
-      - { series: 'quipu_config_drift{instance="paris", check="failover"}', values: "0 1x20" }
       - { series: 'quipu_config_drift{instance="paris", check="certificate"}', values: "0 1x20" }
       - { series: 'quipu_config_drift{instance="paris", check="ids"}', values: "0 1x20" }
-      - { series: 'quipu_config_drift{instance="tokyo", check="failover"}', values: "0 1x20" }
-      - { series: 'quipu_election_awaits_voters{instance="tokyo"}', values: "0 1x20" }
     alert_rule_test:
       - { eval_time: 1m, alertname: QuipuForeignPeers }
       - eval_time: 20m
@@ -332,14 +329,6 @@ tests:
             exp_annotations:
               summary: The users at paris differ from its settings
               description: An old password may still be valid. Send ACL LOAD to follow the file, or put the lines of ACL LIST into it to keep the users. quipu doctor names them.
-      - { eval_time: 1m, alertname: QuipuFailoverIgnored }
-      - eval_time: 20m
-        alertname: QuipuFailoverIgnored
-        exp_alerts:
-          - exp_labels: { severity: warning, instance: paris, check: failover }
-            exp_annotations:
-              summary: paris has the setting failover, but a fixed home
-              description: Locks, pops and scripts fail if the home crashes. Run quipu home --auto, or remove the setting.
       - { eval_time: 1m, alertname: QuipuCertificate }
       - eval_time: 20m
         alertname: QuipuCertificate

@@ -72,13 +72,6 @@ groups:
         annotations:
           summary: "The users at {{ $labels.instance }} differ from its settings"
           description: An old password may still be valid. Send ACL LOAD to follow the file, or put the lines of ACL LIST into it to keep the users. quipu doctor names them.
-      - alert: QuipuFailoverIgnored
-        expr: quipu_config_drift{check="failover"} == 1 unless on (instance) quipu_election_awaits_voters == 1
-        for: 15m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} has the setting failover, but a fixed home"
-          description: Locks, pops and scripts fail if the home crashes. Run quipu home --auto, or remove the setting.
       - alert: QuipuCertificate
         expr: quipu_config_drift{check="certificate"} == 1
         for: 5m

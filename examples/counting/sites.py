@@ -31,7 +31,7 @@ def is_temporary(error: Exception) -> bool:
 
 
 def count_once(site: Site, key: str, event_id: str, *commands: Sequence[str | int]) -> None:
-    """Runs a transaction once for each ID. It needs the home only if you have made its keys strong."""
+    """Runs a transaction once for each ID. It needs the home only if its keys are strong."""
 
     def send(*options: str) -> None:
         batch = site.pipeline(transaction=True)

@@ -25,21 +25,22 @@ RANGES, CORES = 4, 2
 
 @dataclass(frozen=True)
 class Setup:
-    # The modes of a cluster from `quipu init`. Without them, all settings have their defaults.
-    modes: str | None = None
+    flags: str = ""
+    # False for sites without the files of `quipu init`, whose home is fixed.
+    is_production: bool = True
     is_sharded: bool = False
 
     @property
     def is_available(self) -> bool:
         """True if a site without links must keep counting."""
-        return self.modes != "strong"
+        return "--merge" in self.flags or "decisions" in self.flags
 
 
 SETUPS = {
     "defaults": Setup(),
-    "production": Setup(page.MODES),
-    "strong": Setup("strong"),
-    "shards": Setup(page.MODES, is_sharded=True),
+    "merging": Setup(f"--merge {page.MERGED}"),
+    "shards": Setup(f"--merge {page.MERGED}", is_sharded=True),
+    "weakest": Setup("--consistency decisions --failover no --fsync everysec", is_production=False),
 }
 
 
@@ -57,7 +58,7 @@ class Cluster:
             "socket_timeout": PATIENCE,
             "retry": Retry(NoBackoff(), 0),
         }
-        if setup.modes:
+        if setup.is_production:
             install_production(quipu, folder)
             self.options |= {
                 "username": "app",
@@ -79,9 +80,9 @@ class Cluster:
 
     def launch(self, region: int) -> None:
         name, port, relay = NAMES[region], self.ports[region][0], self.relays[region].address
-        flags = f"--site {name} --data {name}"
-        if self.setup.modes:
-            flags += f" --config quipu.conf --tls-port {port} --consistency {self.setup.modes.replace(' ', ',')}"
+        flags = f"{self.setup.flags} --site {name} --data {name}"
+        if self.setup.is_production:
+            flags += f" --config quipu.conf --tls-port {port}"
         else:
             flags += f" --port {port}"
 
@@ -99,7 +100,7 @@ class Cluster:
             assert name in NAMES, "no leader"
             return NAMES.index(name)
 
-        return eventually(leader) if self.setup.modes else 0
+        return eventually(leader) if self.setup.is_production else 0
 
     def partition(self) -> list[int]:
         """Divides the cluster, and returns one region of each side."""
@@ -134,7 +135,7 @@ class Cluster:
         def check(server: Redis) -> None:
             states = [state for _, _, state in server.execute_command("QUIPU.MEMBERS")]
             assert states.count("linked") == 2 * states.count("this site") > 0, states
-            if self.setup.modes:
+            if self.setup.is_production:
                 info = server.info("replication")
                 spare = [line["spare_voters"] for name, line in info.items() if name.startswith("home_range")]
                 assert (spare or [info.get("home_spare_voters")]) == [1] * states.count("this site"), info

@@ -10,7 +10,7 @@ TEXT = (ROOT / "docs/server/counting.md").read_text()
 
 # Each program follows a link to its file.
 PROGRAMS = dict(re.findall(r"examples/counting/(\w+)\.py\)[^`]*```python\n(.*?)```", TEXT, re.DOTALL))
-[MODES] = re.findall(r"^consistency (.+)$", TEXT, re.MULTILINE)
+[MERGED] = re.findall(r"^merge (.+)$", TEXT, re.MULTILINE)
 
 
 def check_files() -> None:

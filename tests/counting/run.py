@@ -52,7 +52,7 @@ class WrongRecipes:
 
     def __init__(self, cluster: Cluster, seed: int) -> None:
         self.unnoticed: dict[str, Model] = {}
-        if cluster.setup == SETUPS["defaults"]:
+        if cluster.setup == SETUPS["weakest"]:
             databases: Counter[str] = Counter()
             for name, (recipe, right, wrong, _) in MISTAKES.items():
                 databases[recipe] += 1
@@ -85,7 +85,7 @@ def test(cluster: Cluster, seed: int, report: Callable[[str], None]) -> None:
     home = cluster.home()
     report(f"kill of the home, {NAMES[home]}")
     cluster.kill(NAMES[home])
-    if cluster.setup.modes:
+    if cluster.setup.is_production:
         # A like's token may need the killed site.
         each([it for it in traffic if not isinstance(it.model, MODELS["likes"])], Traffic.advance)
     cluster.launch(home)
@@ -104,7 +104,7 @@ def test(cluster: Cluster, seed: int, report: Callable[[str], None]) -> None:
     each(models, lambda model: model.finish())
     wrong.run(lambda model: model.finish())
     for model in models:
-        if isinstance(model, Metering) and not cluster.setup.modes:
+        if isinstance(model, Metering) and not cluster.setup.is_production:
             model.check_durability()
     # Sites correct a resent count when they hear of each other. The second pass shows that the result stays.
     for _ in range(2):

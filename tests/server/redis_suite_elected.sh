@@ -20,7 +20,7 @@ serve() {
         2>"$data/$site.log" &
     servers="$servers $!"
 }
-serve paris 0 --failover --consistency strong
+serve paris 0
 serve tokyo 1 --peer "127.0.0.1:$port"
 serve oslo 2 --peer "127.0.0.1:$port"
 

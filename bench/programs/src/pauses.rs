@@ -106,10 +106,16 @@ pub(crate) fn measure(root: &Path, only: Option<&str>) -> Result<String> {
             let redis = longest_wait(operation, &redis, || {
                 start_redis(&directory, "replica", "no")
             })?;
-            let quipu = start_quipu(&program, &directory, "one", "0", &[])?;
+            let quipu = start_quipu(&program, &directory, "one", "0", &["--fsync", "everysec"])?;
             let peer = format!("127.0.0.1:{}", quipu.port);
             let quipu = longest_wait(operation, &quipu, || {
-                start_quipu(&program, &directory, "other", "1", &["--peer", &peer])
+                start_quipu(
+                    &program,
+                    &directory,
+                    "other",
+                    "1",
+                    &["--fsync", "everysec", "--peer", &peer],
+                )
             })?;
 
             for (waits, wait) in waits.iter_mut().zip([idle, redis, quipu]) {

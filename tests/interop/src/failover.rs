@@ -21,9 +21,9 @@ bench/README.md. Needs Linux. Takes about 4 minutes on two idle cores, without t
 Usage: cargo xtask failover [SYSTEM]... [FAULT]... [OPTIONS]
 
 Systems (default: all):
-  fixed      quipu serve
-  elected    quipu serve --failover
-  strong     quipu serve --failover --consistency strong
+  fixed      quipu serve --consistency decisions --failover no
+  elected    quipu serve --consistency decisions
+  strong     quipu serve
   sentinel   Valkey, with a Sentinel beside each server and down-after-milliseconds 1000
 
 Faults of the home or master (default: all):
@@ -261,9 +261,9 @@ fn run_test(
     out: &Path,
 ) -> Result<Results> {
     let start = match case.system {
-        System::Fixed => "exec \"$QUIPU\" serve",
-        System::Elected => "exec \"$QUIPU\" serve --failover",
-        System::Strong => "exec \"$QUIPU\" serve --failover --consistency strong",
+        System::Fixed => "exec \"$QUIPU\" serve --consistency decisions --failover no",
+        System::Elected => "exec \"$QUIPU\" serve --consistency decisions",
+        System::Strong => "exec \"$QUIPU\" serve",
         System::Sentinel => "exec examples/servers/sentinel.sh \"$VALKEY\"",
     };
     // Sentinels need about ten seconds to demote a master that has returned.

@@ -2,12 +2,12 @@
 //!
 //! | setup | servers | partition |
 //! |---|---|---|
-//! | `defaults` | three sites with a fixed home | each site alone |
-//! | `production` | `deploy/quipu.conf` and its user `app`, with the page's modes | each site alone |
-//! | `strong` | the same, with all keys strong | each site alone |
-//! | `shards` | `production` with four ranges on two cores in each region, and NATS | a leader's region alone |
+//! | `defaults` | `deploy/quipu.conf` and its user `app` | each site alone |
+//! | `merging` | the same, with the page's merging prefixes | each site alone |
+//! | `shards` | `merging` with four ranges on two cores in each region, and NATS | a leader's region alone |
+//! | `weakest` | three sites with a fixed home, merging keys only, and `--fsync everysec` | each site alone |
 //!
-//! The first setup also runs wrong recipes, each of which must fail for its own reason. A flusher's kill is simulated
+//! The last setup also runs wrong recipes, each of which must fail for its own reason. A flusher's kill is simulated
 //! by ending it between two SQL statements. To run one setup, call `python3 tests/counting/run.py SETUP`.
 
 use std::path::Path;
@@ -20,7 +20,7 @@ use crate::command::{in_parallel, run_quietly};
 use crate::tools::{path_with_tools, python_program};
 
 /// The setups of `tests/counting/cluster.py`. They run in parallel, because they mostly wait.
-const SETUPS: [&str; 4] = ["defaults", "production", "strong", "shards"];
+const SETUPS: [&str; 4] = ["defaults", "merging", "shards", "weakest"];
 
 pub(crate) fn check(root: &Path) -> Result<()> {
     let results = in_parallel(&SETUPS, SETUPS.len(), |setup| run(root, setup));

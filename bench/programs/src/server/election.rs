@@ -74,10 +74,11 @@ impl Sites {
 
             let mut args = [if is_first { wrapper } else { &[] }, &[&program, "serve"]].concat();
             args.extend(["--site", name, "--data", &data]);
+            args.extend(["--consistency", "decisions", "--fsync", "everysec"]);
             if !is_first {
                 args.extend(["--peer", &home_address]);
-            } else if is_elected {
-                args.push("--failover");
+            } else if !is_elected {
+                args.extend(["--failover", "no"]);
             }
             // A home that runs under the wrapper is slow, and must not lose its leadership for that.
             if !wrapper.is_empty() {

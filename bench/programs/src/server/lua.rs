@@ -29,7 +29,13 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     }
 
     let directory = options.clean_directory();
-    let quipu = start_quipu(&options.program(), &directory, "one", "0", &[])?;
+    let quipu = start_quipu(
+        &options.program(),
+        &directory,
+        "one",
+        "0",
+        &["--fsync", "everysec"],
+    )?;
     let redis = start_redis(&directory, "redis", "no")?;
     let duration = if options.is_quick { 0.01 } else { DURATION };
 

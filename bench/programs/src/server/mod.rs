@@ -41,7 +41,7 @@ Usage: cargo xtask bench server [PART]... [OPTIONS]
 
 Parts (default: all, over an hour):
   valkey     21 workloads beside Valkey, both with a replica and a sync each second
-  strong     The recommended configuration, with failover, strong keys, TLS and users, beside Valkey and etcd
+  strong     Strong keys at three sites, with TLS and users, beside Valkey and etcd
   memory     Resident bytes of counters, rate limits, sessions, carts and other small keys, beside Valkey
   counting   Memory of leaderboards, HyperLogLogs and windows with three writers; CPU time of PFCOUNT, BITCOUNT and relatives
   views      CPU time, memory and link bytes of the recipe for views, beside Valkey; needs 6 GB of memory

@@ -277,7 +277,7 @@ pub(super) fn start_quipu_trio(options: &Options, directory: &Path) -> Result<[S
     Ok(sites)
 }
 
-/// Starts `quipu serve`, pinned to `cores`, with its data in `directory/SITE`.
+/// Starts `quipu serve` with merging keys and a fixed home, pinned to `cores`, with its data in `directory/SITE`.
 pub(crate) fn start_quipu(
     program: &Path,
     directory: &Path,
@@ -294,7 +294,8 @@ pub(crate) fn start_quipu(
         "--data",
         &*data.to_string_lossy(),
     ];
-    Server::start(cores, &[&args[..], extra_args].concat())
+    let merging = ["--consistency", "decisions", "--failover", "no"];
+    Server::start(cores, &[&args[..], &merging, extra_args].concat())
 }
 
 /// Starts Redis on the first core, without snapshots. `append_only` is `no`, or `yes` for an AOF that is synced before

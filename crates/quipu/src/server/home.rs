@@ -23,12 +23,12 @@ Examples:
   quipu home tokyo --fixed
   # Take over from a lost home, or without a majority of the voters
   quipu home tokyo --force
-  # Set the modes that these packages need
+  # Let carts accept writes at every site, like `quipu serve --merge cart:`
+  quipu home --prefix cart: --mode decisions
+  # Make them strong again
+  quipu home --prefix cart: --mode remove
+  # Where all keys merge, set the modes that these packages need
   quipu home --for celery,sidekiq,django
-  # Behave as one Redis
-  quipu home --mode strong
-  # ... except for carts, which never wait for another site
-  quipu home --prefix cart: --mode local
   # Run all commands on these keys at tokyo
   quipu home tokyo --prefix ids:
   # Run all commands on these keys at the elected home
@@ -36,7 +36,7 @@ Examples:
 
 /// Show, move or elect the home (the leader), and choose which commands run there.
 ///
-/// The home is the leader for commands that need a single decision, such as locks, pops and scripts. It is one of the
+/// The home is the leader for strong keys, and for the locks, pops and scripts of merging keys. It is one of the
 /// sites (replicas that accept writes). A fixed home moves only by command or by a clean stop. An elected
 /// home fails over automatically.
 #[derive(Args, Debug)]

@@ -61,7 +61,7 @@ fn three_sites_count_everything_while_links_are_cut_and_processes_killed() {
     let outcome = run_test(
         &TempDir::new(),
         "-w pn-counter --quiet-time 3 --nemesis partition,kill",
-        "quipu serve",
+        "quipu serve --consistency decisions",
     );
     // On a busy machine, the kills can leave so many adds indeterminate that the verdict is "unknown".
     assert!(matches!(outcome.code, Some(VALID | UNKNOWN)), "{outcome:?}");
@@ -101,8 +101,8 @@ fn a_fault_schedule_kills_the_home_for_good_and_only_an_elected_one_is_replaced(
         crate::run(env!("CARGO_BIN_EXE_quipu"), &args, &TempDir::new().0)
     };
 
-    let fixed = std::thread::spawn(move || test("quipu serve"));
-    let elected = test("quipu serve --failover --consistency strong");
+    let fixed = std::thread::spawn(move || test("quipu serve --failover no"));
+    let elected = test("quipu serve");
 
     // A valid verdict also needs the final reads of the dead site's clients.
     assert_eq!(elected.code, Some(VALID), "{elected:?}");
@@ -174,8 +174,8 @@ fn run_linearizability_tests(command: &str) -> [Outcome; 2] {
 
 #[test]
 #[ignore = "slow: waits in real time"]
-fn three_sites_in_strong_mode_are_linearizable() {
-    for outcome in run_linearizability_tests("quipu serve --consistency strong") {
+fn three_sites_without_settings_are_linearizable() {
+    for outcome in run_linearizability_tests("quipu serve") {
         assert_eq!(outcome.code, Some(VALID), "{outcome:?}");
         assert!(
             outcome.json()["stats"]["ok-count"].as_u64() >= Some(30),
@@ -186,8 +186,8 @@ fn three_sites_in_strong_mode_are_linearizable() {
 
 #[test]
 #[ignore = "slow: waits in real time"]
-fn three_sites_in_the_default_mode_are_not_linearizable() {
-    for outcome in run_linearizability_tests("quipu serve") {
+fn merging_keys_are_not_linearizable() {
+    for outcome in run_linearizability_tests("quipu serve --consistency decisions --failover no") {
         assert_eq!(outcome.code, Some(INVALID), "{outcome:?}");
         assert_eq!(outcome.json()["workload"]["valid?"], false, "{outcome:?}");
     }

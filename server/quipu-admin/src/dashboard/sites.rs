@@ -2,7 +2,7 @@
 //!
 //! The demo's data are a counter of likes, a cart, a stock of lamps and a lock.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -117,7 +117,7 @@ impl Sites {
             line + " " + &name
         });
         let command = format!(
-            "{unset}\nexec '{}' serve --failover",
+            "{unset}\nexec '{}' serve --merge likes cart lamps",
             program.replace('\'', r"'\''")
         );
 
@@ -387,7 +387,9 @@ impl Sites {
         connection: &mut Option<RemoteConnection>,
     ) -> (Phase, Option<Content>) {
         if connection.is_none() {
-            *connection = self.connect(site, POLL_TIMEOUT).ok();
+            // The page shows each site's own copy of the lock, although that key is strong.
+            let opened = self.connect(site, POLL_TIMEOUT).ok();
+            *connection = opened.and_then(|mut it| it.call(&["READONLY"]).is_ok().then_some(it));
         }
         if let Some(Ok(content)) = connection.as_mut().map(fetch_content) {
             return (Phase::Running, Some(content));
@@ -423,7 +425,15 @@ impl Sites {
 
 /// Reads the values and the replication state of a site.
 fn fetch_content(connection: &mut RemoteConnection) -> io::Result<Content> {
-    let mut call = |line: &str| connection.call(&line.split(' ').collect::<Vec<_>>());
+    let mut overwritten = BTreeSet::new();
+    let mut read =
+        |key: &'static str, command: &[&str]| match connection.call(&[command, &[key]].concat()) {
+            Err(error) if error.to_string().starts_with("WRONGTYPE") => {
+                overwritten.insert(key);
+                Ok(Vec::new())
+            }
+            reply => reply,
+        };
     let number = |parts: &[String]| {
         parts
             .first()
@@ -431,21 +441,21 @@ fn fetch_content(connection: &mut RemoteConnection) -> io::Result<Content> {
             .unwrap_or(0)
     };
 
-    let likes = number(&call("GET likes")?);
+    let likes = number(&read("likes", &["GET"])?);
     let mut cart = BTreeMap::new();
-    for line in call("HGETALL cart")?.as_chunks::<2>().0 {
+    for line in read("cart", &["HGETALL"])?.as_chunks::<2>().0 {
         cart.insert(line[0].clone(), number(&line[1..]));
     }
 
     // The reply names each number: left, here, others, lost.
-    let stock = call("QUIPU.STOCK SHOW lamps")?;
+    let stock = read("lamps", &["QUIPU.STOCK", "SHOW"])?;
     let part = |at: usize| number(stock.get(at..).unwrap_or_default());
 
-    let holder = call("GET lock")?.pop();
-    let ttl_ms = number(&call("PTTL lock")?);
+    let holder = read("lock", &["GET"])?.pop();
+    let ttl_ms = number(&read("lock", &["PTTL"])?);
     let lock = holder.map(|holder| (holder, u64::try_from(ttl_ms).unwrap_or(0).div_ceil(1000)));
 
-    let status: ServerStatus = call("INFO")?.concat().parse()?;
+    let status: ServerStatus = connection.call(&["INFO"])?.concat().parse()?;
     let peers = status.peers.into_iter();
     let up_to_date = peers.filter(|peer| peer.link == Connectivity::Up && peer.lag_bytes == 0);
 
@@ -455,6 +465,7 @@ fn fetch_content(connection: &mut RemoteConnection) -> io::Result<Content> {
         total_stock: part(1),
         own_stock: part(3),
         lock,
+        overwritten,
         home: status.home_leader.unwrap_or_default(),
         // There is no term before the first election.
         term: status.home_term.unwrap_or(0),

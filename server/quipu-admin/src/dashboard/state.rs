@@ -59,6 +59,8 @@ pub(super) struct Content {
     pub(super) own_stock: i64,
     /// The holder, and the seconds until the lock expires.
     pub(super) lock: Option<(String, u64)>,
+    /// The demo's keys to which another client has given a value of another type.
+    pub(super) overwritten: BTreeSet<&'static str>,
     /// The elected home, which decides about the lock. Empty if this site knows none.
     pub(super) home: String,
     /// The number of the latest election that this site knows.

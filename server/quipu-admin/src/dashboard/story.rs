@@ -24,6 +24,8 @@ pub(super) struct Story {
     home: Option<(usize, u64)>,
     /// The sites that the page has killed, until a sentence reports it.
     killed: [bool; 3],
+    /// The sites that have stopped, until a sentence reports that they run again.
+    restarting: [bool; 3],
     /// The content that all sites had when they last were equal.
     common: Content,
     /// Likes that the page has counted at each site since then.
@@ -81,13 +83,16 @@ impl Story {
         self.push_line(&text, error);
     }
 
-    /// Compares the state with the previous one, and adds sentences about stops, partitions, merges and elections.
+    /// Compares the state with the previous one, and adds sentences about stops, starts, partitions, merges and elections.
     pub(super) fn observe(&mut self, state: &State) {
         let groups = state.groups();
-        if let Some(text) = describe_stops(&self.previous, state, &mut self.killed) {
-            self.push_line(&text, None);
-        }
-        if let Some(text) = describe_cut(&self.previous, state) {
+        let sentences = [
+            describe_starts(state, &mut self.restarting),
+            describe_stops(&self.previous, state, &mut self.killed),
+            describe_cut(&self.previous, state),
+            describe_overwritten_key(&self.previous, state),
+        ];
+        for text in sentences.into_iter().flatten() {
             self.push_line(&text, None);
         }
 
@@ -269,6 +274,39 @@ impl Story {
     }
 }
 
+/// Describes which sites run again, and updates `restarting`.
+fn describe_starts(state: &State, restarting: &mut [bool; 3]) -> Option<String> {
+    let mut started = Vec::new();
+    for ((name, site), is_restarting) in NAMES.iter().zip(&state.sites).zip(restarting) {
+        *is_restarting |= site.phase == Phase::Stopped;
+        if site.phase == Phase::Running && std::mem::take(is_restarting) {
+            started.push(*name);
+        }
+    }
+
+    match *started {
+        [] => None,
+        [name] => Some(format!("{name} runs again, with the data from its disk.")),
+        _ => Some(format!(
+            "{} run again, with the data from their disks.",
+            join_with_and(&started)
+        )),
+    }
+}
+
+/// Describes a key that the page cannot show any more.
+fn describe_overwritten_key(old: &State, new: &State) -> Option<String> {
+    let mut keys = new.sites.iter().flat_map(|site| &site.content.overwritten);
+    let key = keys.find(|key| {
+        old.sites
+            .iter()
+            .all(|site| !site.content.overwritten.contains(*key))
+    })?;
+    Some(format!(
+        "Another client has given the key {key} a value of another type. Send DEL {key} to use it here again."
+    ))
+}
+
 /// Describes which sites have stopped, and which keep running. Clears their entries in `killed`.
 fn describe_stops(old: &State, new: &State, killed: &mut [bool; 3]) -> Option<String> {
     let names = |is_wanted: &dyn Fn(usize) -> bool| -> Vec<&str> {
@@ -328,10 +366,10 @@ fn describe_cut(old: &State, new: &State) -> Option<String> {
             NAMES[3 - one - other]
         ),
         [site] => format!(
-            "{} is cut off. All three still accept every write.",
+            "{} is cut off. All three still count likes and fill the cart.",
             NAMES[site]
         ),
-        _ => "No site reaches another. All of them still accept every write.".into(),
+        _ => "No site reaches another. All of them still count likes and fill the cart.".into(),
     })
 }
 
@@ -390,7 +428,7 @@ mod tests {
         story.observe(&state([before; 3], true));
         assert_eq!(
             story.json()[0]["text"],
-            "Tokyo is cut off. All three still accept every write."
+            "Tokyo is cut off. All three still count likes and fill the cart."
         );
         for (site, clicks) in clicks.into_iter().enumerate() {
             (0..clicks).for_each(|_| story.record_like(site));
@@ -478,6 +516,42 @@ mod tests {
         assert_eq!(
             last_sentence(&[1, 2]),
             "Tokyo and Oslo have stopped. Their data is on disk, and no site runs now."
+        );
+    }
+
+    #[test]
+    fn a_restart_is_reported_also_in_a_partition() {
+        let mut story = Story::default();
+        let mut state = state([0; 3], true);
+        for phase in [
+            Phase::Running,
+            Phase::Stopped,
+            Phase::Starting,
+            Phase::Running,
+        ] {
+            state.sites[1].phase = phase;
+            story.observe(&state);
+        }
+        assert_eq!(
+            story.json()[0]["text"],
+            "Tokyo runs again, with the data from its disk."
+        );
+    }
+
+    #[test]
+    fn a_key_of_another_type_is_reported_once() {
+        let mut story = Story::default();
+        let mut state = state([0; 3], false);
+        for site in 0..3 {
+            state.sites[site].content.overwritten.insert("cart");
+            story.observe(&state);
+        }
+        assert_eq!(story.count, 1);
+        assert!(
+            story.json()[0]["text"]
+                .as_str()
+                .unwrap()
+                .contains("DEL cart")
         );
     }
 

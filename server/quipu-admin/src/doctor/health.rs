@@ -24,7 +24,9 @@ const UNSTABLE_LEADER_CHANGES: usize = 6;
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     let mut findings = unchecked_sites(survey);
     findings.extend(home_problems(survey));
+    findings.extend(inherited_mode(survey));
     findings.extend(fixed_home(survey));
+    findings.extend(missing_voter(survey));
     findings.extend(unstable_leader(survey));
     findings.extend(missing_links(survey));
     findings.extend(shared_log_risks(survey));
@@ -147,17 +149,40 @@ fn listed_problems<'a>(
     problems.into_iter().map(finding).collect()
 }
 
+/// Reports a cluster whose keys all merge, although nobody has chosen that.
+fn inherited_mode(survey: &Survey) -> Option<Finding> {
+    let mut sites = survey.sites.iter();
+    let site = sites.find(|site| site.info.mode_inherited == Some(true))?;
+    let summary = "keys merge, because the cluster is older than the default `strong`".to_owned();
+    let detail = "To keep that for all keys, set `consistency decisions`. Otherwise list the prefixes that must accept \
+                  writes in a partition in the setting `merge`, restart one site at a time, and make the rest strong:";
+    let mut finding = Finding::new(Note, "mode", summary, detail);
+    finding.command = Some(survey.command("home --mode strong", &site.address));
+    Some(finding)
+}
+
 /// Reports a fixed home in a cluster that has enough sites to elect one.
 fn fixed_home(survey: &Survey) -> Option<Finding> {
-    let site = survey
-        .sites
-        .iter()
-        .find(|site| site.info.home_electable == Some(true))?;
-    let detail = "If it crashes, locks, pops and scripts fail until it restarts or an operator moves it. An \
-                  elected home fails over by itself, for a round trip and an fsync in each decision:";
+    let mut sites = survey.sites.iter();
+    let site = sites.find(|site| site.info.home_electable == Some(true))?;
+    let detail = "If it crashes, its commands fail until it restarts or an operator moves it. To keep it fixed, set \
+                  `failover no`. Otherwise let the sites elect it:";
     let mut finding = Finding::new(Note, "failover", "the home is fixed".to_owned(), detail);
     finding.command = Some(survey.command("home --auto", &site.address));
     Some(finding)
+}
+
+/// Reports several sites that cannot elect their home yet.
+fn missing_voter(survey: &Survey) -> Option<Finding> {
+    // Failover that has begun and is suspended is a problem of the home.
+    let awaits = |site: &SiteStatus| {
+        site.info.home_awaits_voters == Some(true) && site.info.home_problem.is_empty()
+    };
+    let summary = "failover has not begun, because there are fewer than three voters".to_owned();
+    let detail = "The home is fixed, so its commands fail while it is down. Add a site or a --witness, and elections \
+                  begin by themselves.";
+    let finding = Finding::new(Note, "failover", summary, detail);
+    survey.sites.iter().any(awaits).then_some(finding)
 }
 
 /// Reports frequent elections.

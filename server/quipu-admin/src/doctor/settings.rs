@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quipu_server::info::{Connectivity, DriftInfo};
-use quipu_server::{Fsync, Mode, Policy};
+use quipu_server::{Mode, Policy};
 
 use super::report::Finding;
 use super::report::Severity::{self, Note, Warning};
@@ -52,24 +52,6 @@ const RULES: &[SettingRule] = &[
         },
         summary: "connections from other machines are not encrypted at",
         detail: "Unless the network is private, set --tls-cert-file, --tls-key-file and --tls-cluster yes.",
-    },
-    SettingRule {
-        severity: Warning,
-        check: "fsync",
-        applies: |site, _| site.info.fsync == Some(Fsync::No),
-        summary: "the write-ahead log is never synced at",
-        detail: "A power failure loses all acknowledged writes that the kernel has not flushed and no other \
-                 site has. Set --fsync everysec or always.",
-    },
-    SettingRule {
-        severity: Note,
-        check: "fsync",
-        applies: |site, survey| {
-            site.info.fsync == Some(Fsync::Everysec) && is_home(site) && has_locks(survey)
-        },
-        summary: "decisions are synced only once a second at",
-        detail: "This site is a home. After a power failure, a lock or a job can be handed out again. \
-                 --fsync always prevents that.",
     },
 ];
 
@@ -223,12 +205,6 @@ fn unequal_memory(survey: &Survey) -> Option<Finding> {
 
 fn is_public(site: &SiteStatus) -> bool {
     site.info.public_address == Some(true)
-}
-
-/// Returns true if a site is the home of some keys, and has peers.
-fn is_home(site: &SiteStatus) -> bool {
-    let mut homes = site.info.homes.iter();
-    !site.info.peers.is_empty() && homes.any(|home| home.site == site.name())
 }
 
 fn evicts(site: &SiteStatus) -> bool {

@@ -68,7 +68,6 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
     let public = "public_address:1 cluster_secret:1 tls_certificate:1";
     let drift = "drift0:modes drift0_problem:differ drift0_cure:";
     let space = "disk_free_bytes:1 disk_reserve_bytes:1";
-    let home = "fsync:everysec home0:site=paris,status=up peer0:name=tokyo,link=up,lag_bytes=0,last_heard_ms=0";
     for (paris, tokyo, expected) in [
         (
             "peer0:name=tokyo,link=up,lag_bytes=900,last_heard_ms=0 clock_status:ok users_without_password:1",
@@ -94,6 +93,14 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
         (drift, drift, "warning drift"),
         ("loading:1 clock_status:unverified", "", "warning loading"),
         ("home_electable:1", "home_electable:1", "note failover"),
+        ("mode_inherited:1", "mode_inherited:1", "note mode"),
+        ("home_awaits_voters:1", "", "note failover"),
+        (
+            "home_awaits_voters:1 home_problem:suspended",
+            "",
+            "warning home",
+        ),
+        ("fsync:no", "fsync:everysec", ""),
         ("home_recent_leader_changes:3", "", ""),
         ("", "home_recent_leader_changes:6", "warning failover"),
         (cache, "site_role:witness", ""),
@@ -186,9 +193,6 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
             "",
             "warning secret, note tls",
         ),
-        ("fsync:no", "fsync:no", "warning fsync"),
-        (home, "", ""),
-        (home, "cmdstat_blpop:calls=1", "note fsync"),
         (cache, cache, ""),
         (cache, "", "warning eviction"),
         (
@@ -244,7 +248,7 @@ fn the_exit_code_is_that_of_the_worst_finding() {
     for (info, is_silent, code) in [
         ("clock_faults:1", false, 0),
         ("", true, 2),
-        ("fsync:no", true, 1),
+        ("disk_errors:1", true, 1),
     ] {
         let mut survey = survey(info, "");
         let silent = SilentSite {

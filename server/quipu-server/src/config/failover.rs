@@ -18,7 +18,7 @@ pub struct Failover {
 impl Default for Failover {
     fn default() -> Self {
         Self {
-            elects: false,
+            elects: true,
             role: None,
             after: 1000,
         }

@@ -50,8 +50,10 @@ pub struct Config {
     pub data: PathBuf,
     /// Sites to join, as `host:port`.
     pub peers: Vec<String>,
-    /// The consistency modes of key prefixes that the site sets in its cluster, unless its previous start had them.
+    /// The entries of `consistency`: key prefixes with their modes.
     pub modes: Vec<(Vec<u8>, Mode)>,
+    /// The entries of `merge`: key prefixes with the mode `decisions`.
+    pub merged: Vec<String>,
     /// The site's part in electing the home.
     pub failover: Failover,
     /// The shared log, through which the sites exchange their changes in place of links.
@@ -126,11 +128,12 @@ impl Default for Config {
             data: "./quipu-data".into(),
             peers: Vec::new(),
             modes: Vec::new(),
+            merged: Vec::new(),
             failover: Failover::default(),
             shared_log: None,
             ranges: None,
             announce: None,
-            fsync: Fsync::Everysec,
+            fsync: Fsync::Always,
             disk_reserve: None,
             wal_retention: None,
             password: None,
@@ -317,7 +320,22 @@ impl Config {
             return Err(StartError::Setting("port".to_owned(), reason));
         }
 
+        let contradicts_merge = |(prefix, mode): &(Vec<u8>, Mode)| {
+            *mode != Mode::Decisions && self.merged.iter().any(|it| it.as_bytes() == prefix)
+        };
+        if self.modes.iter().any(contradicts_merge) {
+            let reason = "`consistency` gives one of these prefixes another mode: remove it from one of the two settings";
+            return Err(StartError::Setting("merge".to_owned(), reason));
+        }
+
         self.check_role()
+    }
+
+    /// Returns the modes of key prefixes that the site sets in its cluster, unless its previous start had them.
+    pub(crate) fn chosen_modes(&self) -> impl Iterator<Item = (&[u8], Mode)> {
+        let merged = self.merged.iter();
+        let modes = self.modes.iter().map(|(prefix, mode)| (&**prefix, *mode));
+        modes.chain(merged.map(|prefix| (prefix.as_bytes(), Mode::Decisions)))
     }
 
     /// Fails if the server is configured to vote but could not remember its votes.

@@ -158,9 +158,11 @@ server_status! {
         /// The number of changes that it has not examined for races.
         races_unchecked_changes: u64,
 
+        /// True if keys merge only because the cluster is older than the default `strong`.
+        mode_inherited: bool,
         /// True if the home is elected.
         home_elected: bool,
-        /// True if the home is fixed, although there are enough sites to elect one.
+        /// True if the home is fixed, although there are enough sites to elect one, and `failover` is on.
         home_electable: bool,
         /// True if the home is fixed only until there are enough voters.
         home_awaits_voters: bool,

@@ -165,8 +165,8 @@ pub(crate) fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Result<(),
 /// Returns the settings of the site's state machine.
 fn settings(config: &Config, port: u16, site: &str) -> Settings {
     let direct = config.address(port);
-    let never_waits = config.modes.contains(&(Vec::new(), Mode::Local));
-    let defaults = presets().filter(|preset| preset.is_default && !never_waits);
+    let chosen = config.chosen_modes();
+    let modes: Vec<_> = chosen.map(|(prefix, mode)| (prefix.into(), mode)).collect();
 
     // Only a site without peers or a shared log bootstraps a cluster on its own.
     let cluster = NonZeroU64::new(fastrand::u64(1..));
@@ -180,10 +180,8 @@ fn settings(config: &Config, port: u16, site: &str) -> Settings {
             .unwrap_or(direct),
         peers: config.peers.clone(),
         cluster: if is_alone { cluster } else { None },
-        initial_modes: defaults
-            .map(|preset| (preset.prefix.into(), preset.mode))
-            .collect(),
-        modes: config.modes.clone(),
+        initial_modes: initial_modes(&modes),
+        modes,
         snapshot_after: SNAPSHOT_AFTER,
         snapshot_every: SNAPSHOT_EVERY,
         chunk: CHUNK,
@@ -193,4 +191,18 @@ fn settings(config: &Config, port: u16, site: &str) -> Settings {
         failover_after: config.failover.after,
         ..Settings::new(String::new())
     }
+}
+
+/// Returns the modes of a new cluster, before the `chosen` ones apply. They are stored like any other choice, so an
+/// existing cluster keeps its own.
+///
+/// The default presets protect well-known packages if all other keys merge, now or later.
+fn initial_modes(chosen: &[(Vec<u8>, Mode)]) -> Vec<(Vec<u8>, Mode)> {
+    let never_waits = chosen.contains(&(Vec::new(), Mode::Local));
+    let defaults = presets().filter(|preset| preset.is_default && !never_waits);
+    let mut modes: Vec<_> = defaults.map(|it| (it.prefix.into(), it.mode)).collect();
+    if chosen.iter().all(|(prefix, _)| !prefix.is_empty()) {
+        modes.push((Vec::new(), Mode::Strong));
+    }
+    modes
 }

@@ -118,8 +118,12 @@ pub(crate) enum SettingError {
     SiteNameWithControl,
     #[error("this name is reserved for the elected home: choose another one")]
     SiteNameReserved,
-    #[error("expected local, decisions or strong, or PREFIX=MODE such as cart:=local")]
+    #[error("expected strong, decisions or local, or PREFIX=MODE such as cart:=local")]
     Mode,
+    #[error(
+        "expected only prefixes, separated by commas, such as likes:,cart: (`consistency` takes modes)"
+    )]
+    MergedPrefix,
     #[error("expected milliseconds from 300 to 60000: a heartbeat is sent every 100 ms")]
     ElectionTimeout,
     #[error("a witness does nothing but vote: omit --vote no or --witness")]

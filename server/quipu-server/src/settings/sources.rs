@@ -112,7 +112,7 @@ pub fn load(sources: &Sources<'_>) -> Result<Loaded, LoadError> {
                 .and_then(|text| disk_size_warning(name, text)),
         );
     }
-    for (prefix, _) in &config.modes {
+    for (prefix, _) in config.chosen_modes() {
         warnings.extend(prefix_warning(prefix));
         warnings.extend(missing_comma_warning(prefix));
     }

@@ -115,7 +115,7 @@ const STORAGE: &[Setting] = &[
     setting("fsync", "WHEN").alias("appendfsync")
         .help("When writes become durable: always (on disk before the reply), everysec, no (left to the operating \
                system), log (in the shared log before the reply)")
-        .default("everysec")
+        .default("always")
         .see("[Durability](../server/data-loss.md#durability)")
         .field(fixed!(config.fsync, parse::<Fsync>)),
 
@@ -149,12 +149,20 @@ const REPLICATION: &[Setting] = &[
         .at_start(|config, text| values::peer(text).map(|url| config.peers.push(url.location.to_string())))
         .get(|server| config(server).peers.show()),
 
+    setting("merge", "PREFIX").arity(SpacedList)
+        .help("Key prefixes that accept writes at every site, also in a partition, such as `likes: cart:`")
+        .details("Concurrent writes to these keys merge, and reads can be stale. Their locks, pops and scripts still \
+                  run at the home. It is short for `consistency PREFIX=decisions`.")
+        .see("[Merging keys](../server/consistency.md)")
+        .at_start(|config, text| values::merged_prefix(text).map(|prefix| config.merged.push(prefix)))
+        .get(|server| config(server).merged.show()),
+
     setting("consistency", "MODE").arity(List)
-        .help("Commands that run at the home (the leader): local (none), decisions (locks, pops, scripts) or strong \
-               (all, as on one Redis)")
-        .details("PREFIX=MODE makes an exception for a key prefix, as in `strong,cart:=local`. A start sets the new \
+        .help("Commands that run at the home (the leader): strong (all, as on one Redis), decisions (locks, pops, \
+               scripts) or local (none)")
+        .details("PREFIX=MODE makes an exception for a key prefix, as in `decisions,ids:=strong`. A start sets the new \
                   and changed entries for the whole cluster. `quipu home` shows and changes the modes while it runs.")
-        .default("decisions")
+        .default("strong, in a new cluster")
         .see("[Consistency modes](../server/consistency.md#consistency-modes)")
         .at_start(|config, text| values::prefix_mode(text).map(|mode| config.modes.push(mode)))
         .get(|server| config(server).modes.show()),
@@ -163,10 +171,10 @@ const REPLICATION: &[Setting] = &[
 #[rustfmt::skip]
 const FAILOVER: &[Setting] = &[
     switch("failover")
-        .help("Elect the home (the leader for locks, pops and scripts), and replace it if it fails")
+        .help("Elect the home (the leader), and replace it if it fails")
         .details("It applies at the site that bootstraps a cluster, and takes effect once there are three sites, or two \
                   and a witness. For a cluster that exists, run `quipu home --auto`.")
-        .default("no")
+        .default("yes")
         .see("[Failover](../server/locks.md#failover)")
         .field(fixed!(config.failover.elects, yes_no)),
 

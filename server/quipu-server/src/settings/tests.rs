@@ -347,6 +347,28 @@ fn modes_without_a_comma_between_them_get_a_warning() {
 }
 
 #[test]
+fn merge_is_short_for_the_mode_decisions() {
+    let config = loaded("", "", "merge likes: cart:*; consistency ids:=strong")
+        .unwrap()
+        .config;
+    let modes = config.chosen_modes();
+    let modes: Vec<_> = modes
+        .map(|(prefix, mode)| format!("{}={mode}", prefix.escape_ascii()))
+        .collect();
+    assert_eq!(
+        modes,
+        ["ids:=strong", "likes:=decisions", "cart:=decisions"]
+    );
+
+    for flag in ["merge likes: cart:", "merge likes:=local", "merge strong"] {
+        let error = loaded(flag, "", "port 1").err().unwrap().to_string();
+        assert!(error.contains("only prefixes"), "{flag}: {error}");
+    }
+    let both = loaded("merge a:", "", "consistency a:=local").unwrap();
+    assert!(both.config.check().is_err());
+}
+
+#[test]
 fn a_secret_in_a_flag_gets_a_warning_that_names_the_file_option() {
     for (line, option) in [
         ("secret hunter2", "--secret-file"),

@@ -199,6 +199,15 @@ pub(super) fn prefix_mode(text: &str) -> Result<(Vec<u8>, Mode), SettingError> {
     Ok((prefix_of(prefix.trim().as_bytes()).to_vec(), mode))
 }
 
+/// Parses an entry of `merge`. A space or a mode in it is a mistake, which would silently leave the keys strong.
+pub(super) fn merged_prefix(text: &str) -> Result<String, SettingError> {
+    let text = text.trim();
+    if text.contains(char::is_whitespace) || prefix_mode(text).is_ok() {
+        return Err(SettingError::MergedPrefix);
+    }
+    Ok(String::from_utf8_lossy(prefix_of(text.as_bytes())).into_owned())
+}
+
 /// Returns a warning if a prefix seems to begin with another entry of `consistency`, as in `strong cart:=local`.
 pub(super) fn missing_comma_warning(prefix: &[u8]) -> Option<String> {
     let prefix = String::from_utf8_lossy(prefix);

@@ -2,24 +2,17 @@
 //! depended on a former leader, and describes problems for `INFO`. The election itself is in `quipu_site`.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use quipu_crdt::NodeName;
 use quipu_site::{ElectionStatus, Reachability, Site};
 use quipu_store::{ELECTED, Term, Voter};
 
 use super::global::Global;
-use crate::clock::{delay, monotonic};
+use crate::clock::monotonic;
 use crate::logging::Logger;
 
 /// The time for which a change of the leader counts as recent, in milliseconds.
 const RECENT: u64 = 15 * 60_000;
-
-/// The time for which advice about a fixed home must apply before it is logged.
-const ADVISE_AFTER: Duration = Duration::from_secs(5);
-
-const FIXED: &str = "the home is fixed, so locks, pops and scripts fail while it is down: for automatic \
-    failover, run `quipu home --auto`";
 
 /// The problem that is reported when an elected home has become fixed because too few sites are left.
 pub(super) const SUSPENDED: &str = "failover is suspended, because fewer than three sites are left: elections \
@@ -43,8 +36,6 @@ pub(crate) struct ElectionWatch {
     /// The number of new leaders since the start, and the monotonic times at which the recent ones appeared.
     changes: u64,
     recent: VecDeque<u64>,
-    /// The monotonic time since which a fixed home could be an elected one.
-    electable_since: Option<u64>,
 }
 
 impl ElectionWatch {
@@ -78,13 +69,6 @@ impl ElectionWatch {
             global.broker.channels().disconnect_topics(&is_elected);
         }
 
-        if status.is_some() {
-            // An operator who ends the elections needs no advice.
-            global.has_advised = true;
-        } else if !global.has_advised && !global.config.failover.elects {
-            global.has_advised = self.advise(site, logger);
-        }
-
         self.log_voters(
             status.map(|status| status.voters).unwrap_or_default(),
             logger,
@@ -116,22 +100,6 @@ impl ElectionWatch {
             ));
         }
         self.voters = voters;
-    }
-
-    /// Logs advice on turning a fixed home into an elected one, once it has applied for [`ADVISE_AFTER`]. Returns true
-    /// if the advice was logged.
-    fn advise(&mut self, site: &Site, logger: &Logger) -> bool {
-        let is_member = !site.is_loading() && !site.is_read_replica();
-        let is_electable = is_member && site.can_elect() && site.awaited_election().is_none();
-        self.electable_since = is_electable.then(|| self.electable_since.unwrap_or_else(monotonic));
-
-        let is_due = self
-            .electable_since
-            .is_some_and(|since| Duration::from_millis(monotonic() - since) >= delay(ADVISE_AFTER));
-        if is_due {
-            logger.notice(FIXED);
-        }
-        is_due
     }
 }
 
@@ -232,7 +200,6 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
         "a majority is linked, so check its disks and clocks with `quipu doctor`".to_owned()
     };
 
-    let problem =
-        format!("the elected home has no leader, so locks, pops and scripts fail ({hint})");
+    let problem = format!("the elected home has no leader, so its commands fail ({hint})");
     ("no_leader", Some(problem))
 }

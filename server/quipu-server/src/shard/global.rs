@@ -34,9 +34,6 @@ pub(crate) struct Global {
     pub(crate) signer: Arc<Signer>,
     /// The memory that all ranges exclude from `maxmemory`, in bytes.
     pub(super) excluded_total: Rc<Cell<u64>>,
-    /// True once the advice to make a fixed home an elected one has been logged, or an elected home was seen. One
-    /// message covers all ranges.
-    pub(crate) has_advised: bool,
 }
 
 impl Global {
@@ -55,7 +52,6 @@ impl Global {
             latency: Latency::default(),
             keepalives: Keepalives::default(),
             excluded_total: Rc::default(),
-            has_advised: false,
         }
     }
 }

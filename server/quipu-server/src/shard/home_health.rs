@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
 use quipu_site::{HomeState, Peer, Site};
-use quipu_store::{AwaitedElection, ELECTED, HomeMap, Mode, presets};
+use quipu_store::{AwaitedElection, ELECTED, Mode};
 
 use super::election;
 use crate::clock::monotonic;
@@ -29,8 +29,6 @@ pub(crate) struct HomeHealth {
     problems_since: Option<u64>,
     /// The problems that were logged last.
     logged: Vec<String>,
-    /// True once the modes have been checked for missing presets.
-    has_checked_modes: bool,
     /// The mode of each prefix, or `None` while the site is loading.
     modes: Option<BTreeMap<Vec<u8>, Mode>>,
 }
@@ -92,12 +90,6 @@ impl HomeHealth {
             is_member && site.awaited_election() == Some(AwaitedElection::Suspended);
         self.is_missing = has_others && !site.home_map().all().contains_key(&b""[..]);
 
-        if has_others
-            && !std::mem::replace(&mut self.has_checked_modes, true)
-            && let Some(advice) = missing_presets(site.home_map())
-        {
-            logger.warn(advice);
-        }
         self.log_modes(site, logger);
         self.log_problems(logger);
     }
@@ -177,26 +169,6 @@ fn describe(site: &str, state: &HomeState, is_unwritable: bool) -> (&'static str
         }
     };
     (status, Some(format!("the home {site} {problem}")))
-}
-
-/// Returns advice if the cluster lacks default presets that a new cluster would get. Prefixes whose mode an operator
-/// has chosen do not count.
-fn missing_presets(homes: &HomeMap) -> Option<String> {
-    let is_missing =
-        |prefix: &[u8]| homes.mode_of(prefix) == Mode::Decisions && !homes.has_choice(prefix);
-    let missing =
-        presets().filter(|preset| preset.is_default && is_missing(preset.prefix.as_bytes()));
-    let mut packages: Vec<&str> = missing.map(|preset| preset.package).collect();
-    packages.dedup();
-    if packages.is_empty() {
-        return None;
-    }
-
-    Some(format!(
-        "some packages go wrong without an error if they run at several sites, and this cluster lacks their \
-         modes: run `quipu home --for {}`",
-        packages.join(",")
-    ))
 }
 
 /// Returns the mode of each prefix, or `None` while the site is loading.

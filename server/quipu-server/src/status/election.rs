@@ -1,6 +1,7 @@
 //! The numbers and names with which `INFO` and the metrics describe an elected home.
 
 use quipu_site::ElectionStatus;
+use quipu_store::AwaitedElection;
 
 use crate::server::Server;
 use crate::shard::Shard;
@@ -51,10 +52,13 @@ pub(super) fn elections<'a>(server: &'a Server) -> Vec<ShardElection<'a>> {
     server.shards.iter().filter_map(election_of).collect()
 }
 
-/// Returns true if the home of some shard is fixed only until there are enough voters.
+/// Returns true if the home of some shard is fixed only until there are enough voters. A site that has always been alone
+/// waits for none.
 pub(super) fn awaits_voters(server: &Server) -> bool {
-    server
-        .shards
-        .iter()
-        .any(|shard| shard.host.site().awaited_election().is_some())
+    let mut sites = server.shards.iter().map(|shard| shard.host.site());
+    sites.any(|site| match site.awaited_election() {
+        Some(AwaitedElection::First) => site.members().len() > 1,
+        Some(AwaitedElection::Suspended) => true,
+        None => false,
+    })
 }

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use quipu_site::data_dir::restore_time;
 use quipu_site::ownership::LayoutFailure;
 use quipu_site::{DatabaseStats, TopicKind, Wal, split_address};
-use quipu_store::{DATABASES, Output, RaceKind};
+use quipu_store::{DATABASES, Mode, Output, RaceKind};
 
 use super::election::{awaits_voters, elections};
 use super::memory::MemoryUsage;
@@ -689,8 +689,15 @@ fn election(server: &Server, info: &mut InfoText) {
     let is_electable = |shard: &Shard| {
         shard.host.site().can_elect() && shard.host.site().awaited_election().is_none()
     };
+    let has_inherited_mode = |shard: &Shard| {
+        let homes = shard.host.site().home_map();
+        homes.mode_of(b"") == Mode::Decisions && !homes.has_choice(b"")
+    };
+    let is_wanted = server.global.config.failover.elects;
+
+    info.mode_inherited(server.shards.iter().any(has_inherited_mode));
     info.home_elected(!all.is_empty());
-    info.home_electable(all.is_empty() && server.shards.iter().any(is_electable));
+    info.home_electable(is_wanted && all.is_empty() && server.shards.iter().any(is_electable));
     info.home_awaits_voters(awaits_voters(server));
 
     let Some(first) = all.first() else { return };

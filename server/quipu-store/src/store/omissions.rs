@@ -81,9 +81,9 @@ impl Omissions {
     }
 }
 
-/// Returns true if a new cluster has this mode for the prefix.
+/// Returns true if a cluster can have this mode for the prefix although nobody has chosen it.
 fn is_initial_mode(prefix: &[u8], mode: Mode) -> bool {
-    prefix.is_empty() && mode == Mode::default()
+    prefix.is_empty() && mode != Mode::Local
         || presets().any(|preset| {
             preset.is_default && preset.prefix.as_bytes() == prefix && preset.mode == mode
         })

@@ -144,14 +144,17 @@ fn run_script(root: &Path, options: &Options, script: &Script) -> Row {
 /// [`LOST_RACE`], and any other run only if the script passes.
 fn run_once(root: &Path, options: &Options, script: &Script, run: Run) -> Result<String> {
     let data = script.new_directory(run.name());
-    // A control run takes away what the script needs. Other runs with several sites provide it, unless
-    // `--consistency` replaces the settings.
+    // A control run takes away what the script needs. With the defaults, no script needs a setting.
     let configure = |home: &Site| match (&script.need, run) {
-        _ if options.consistency.is_some() => Ok(()),
         (Need::Home, Run::Control) => home.set_mode("*", "LOCAL"),
-        (Need::DefaultEntry(prefix), Run::Control) => home.set_mode(prefix, "DECISIONS"),
-        (Need::Setting(_), Run::Control) => Ok(()),
-        (Need::Setting(args), _) => home.run_home_command(&args.split(' ').collect::<Vec<_>>()),
+        (Need::DefaultEntry(prefix), Run::Control) => {
+            home.set_mode("*", "DECISIONS")?;
+            home.set_mode(prefix, "DECISIONS")
+        }
+        (_, Run::Control) => home.set_mode("*", "DECISIONS"),
+        (Need::Setting(args), _) if options.consistency.is_some() => {
+            home.run_home_command(&args.split(' ').collect::<Vec<_>>())
+        }
         _ => Ok(()),
     };
 

@@ -49,10 +49,10 @@ pub(crate) struct Options {
     /// The path of `quipu`.
     pub(crate) program: PathBuf,
     pub(crate) round_trip_ms: u64,
-    /// The value of `quipu serve --consistency`, which replaces the settings of the scripts.
+    /// The value of `quipu serve --consistency`, to which each script adds the setting that it then needs.
     pub(crate) consistency: Option<String>,
     pub(crate) runs: Vec<Run>,
-    /// True if the sites elect their home.
+    /// True if there are three sites, which therefore elect their home.
     pub(crate) has_failover: bool,
     /// True if the job queues meet the outages of the production configuration.
     pub(crate) has_outages: bool,
@@ -123,7 +123,7 @@ impl Options {
         if !outages.is_empty() {
             options.has_outages = true;
             options.has_failover = true;
-            options.consistency = Some("strong,cart:=local".to_owned());
+            options.consistency = Some("cart:=decisions".to_owned());
         }
         Ok(options)
     }
@@ -151,14 +151,10 @@ impl Options {
 
     /// Returns the arguments of `quipu serve` for the site that bootstraps the cluster.
     pub(crate) fn first_site_args(&self) -> Vec<String> {
-        let mut args = Vec::new();
-        if let Some(modes) = &self.consistency {
-            args.extend(["--consistency".to_owned(), modes.clone()]);
-        }
-        if self.has_failover {
-            args.push("--failover".to_owned());
-        }
-        args
+        let modes = self.consistency.iter().cloned();
+        modes
+            .flat_map(|modes| ["--consistency".to_owned(), modes])
+            .collect()
     }
 
     /// Calls `run` for several scripts at a time, and returns the results in the order of the scripts.

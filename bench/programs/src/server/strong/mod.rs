@@ -1,4 +1,4 @@
-//! The benchmark `strong`: the recommended configuration beside Valkey and etcd.
+//! The benchmark `strong`: strong keys at three sites, beside Valkey and etcd.
 //!
 //! Each cluster has three servers with TLS, which sync a write before they acknowledge it. They share all cores with the
 //! load generator. etcd gives the same guarantee as Quipu. Valkey's is weaker: it replies before a replica has the write.

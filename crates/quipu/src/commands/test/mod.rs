@@ -77,10 +77,10 @@ Examples:
   quipu test -w g-set --bin node --node-count 3 -- set.js
   quipu test -w broadcast --bin ./my-node --nodes alpha,beta,gamma
   quipu test -w g-counter --redis 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003
-  quipu test -w g-counter --start 'quipu serve --fsync always' --rate 100 --nemesis kill,pause,partition
+  quipu test -w g-counter --start 'quipu serve --consistency decisions' --rate 100 --nemesis kill,pause,partition
   quipu test -w queue --start 'quipu serve' --node-count 2 --rate 100 --nemesis kill --delivery at-least-once
-  quipu test -w lin-kv --start 'quipu serve --consistency strong' --rate 100 --latency 40 --nemesis kill
-  quipu test -w queue --start 'quipu serve --failover' --rate 100 --time-limit 10 --faults 3:isolate:n0,4:kill:n0
+  quipu test -w lin-kv --start 'quipu serve' --rate 100 --latency 40 --nemesis kill
+  quipu test -w queue --start 'quipu serve' --rate 100 --time-limit 10 --faults 3:isolate:n0,4:kill:n0
   quipu test -w lock --redis 127.0.0.1:7001,127.0.0.1:7002 --rate 50
   quipu test -w or-set --start 'redis-server --port $QUIPU_PORT --dir $QUIPU_DATA' --node-count 1
 

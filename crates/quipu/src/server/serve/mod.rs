@@ -24,11 +24,11 @@ const EXAMPLES: &str = "\
 Examples:
   quipu serve
   quipu serve /etc/redis/redis.conf --dir /var/lib/quipu
-  quipu serve --site paris --failover
+  quipu serve --site paris --merge likes: cart:
   quipu serve --site tokyo --port 7002 --data ./tokyo --peer 127.0.0.1:6379
   quipu serve --site rome --port 7003 --data ./rome --peer 127.0.0.1:6379 --witness
   quipu serve --site oslo --shared-log nats://127.0.0.1:4222
-  quipu serve --bind 0.0.0.0 --aclfile users.acl --secret-file secrets --fsync always
+  quipu serve --bind 0.0.0.0 --aclfile users.acl --secret-file secrets
   quipu serve --cores 4 --port 7000
   quipu serve --port 0 --tls-port 6379 --tls-cert-file cert.pem --tls-key-file key.pem
 
@@ -38,8 +38,8 @@ Ctrl-C and SIGTERM stop the server cleanly.";
 
 /// Run a Redis-compatible server with active-active replication.
 ///
-/// Any Redis client can connect. Each server is a site: a replica that accepts writes. Sites replicate asynchronously, and
-/// merge concurrent changes with CRDTs.
+/// Any Redis client can connect. Each server is a site: a replica that accepts writes. Keys behave as on one Redis, and with
+/// three sites they survive the loss of any one. Keys under a --merge prefix accept writes also in a partition, and merge as CRDTs.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES, args_override_self = true)]
 pub struct ServeCommand {

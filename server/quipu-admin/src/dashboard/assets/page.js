@@ -23,6 +23,9 @@ const LEVEL = 92;
 /** Time that a value travels, in milliseconds. */
 const TRAVEL = 700;
 
+/** Time after which a command without an answer is shown as waiting, in milliseconds. */
+const PATIENCE = 300;
+
 /** @type {State | null} */
 let state = null;
 
@@ -82,6 +85,16 @@ async function send(path, body = "") {
   await fetch(path, { method: "POST", body }).catch(() => {});
 }
 
+/** Sends a button's command. While the site waits for the others, the button is busy.
+ * @param {HTMLButtonElement} button @param {number} site @param {string} command
+ */
+async function sendCommand(button, site, command) {
+  const timer = setTimeout(() => { button.ariaBusy = "true"; }, PATIENCE);
+  await send(`/sites/${site}/commands`, command);
+  clearTimeout(timer);
+  button.ariaBusy = null;
+}
+
 /** @param {[number, number]} link @param {boolean} isCut */
 const setCut = ([one, other], isCut) => send(`/links/${one}/${other}/${isCut ? "cut" : "healed"}`);
 
@@ -111,11 +124,14 @@ function row(id, first, make) {
     const [element, update] = make(site, (label, title, command) => {
       const button = h("button", { type: "button", "aria-label": `${title} in ${name}` }, label);
       button.dataset.command = command;
-      button.addEventListener("click", () => {
-        latest = { site, command: button.dataset.command ?? command };
-        if (latest.command.startsWith("INCR")) count(site);
+      button.addEventListener("click", ({ detail }) => {
+        const next = button.dataset.command ?? command;
+        // The first click of a double click can turn Buy into Refill, or Take into Release.
+        if (button.ariaBusy || (detail > 1 && next !== latest.command)) return;
+        latest = { site, command: next };
+        if (next.startsWith("INCR")) count(site);
         show();
-        void send(`/sites/${site}/commands`, latest.command);
+        void sendCommand(button, site, next);
       });
       return button;
     });

@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quipu_site::Site;
-use quipu_store::{AwaitedElection, ELECTED};
 
 use super::Server;
 use crate::clock::{delay, monotonic, wall};
@@ -37,18 +36,16 @@ pub(crate) enum Check {
     Peers,
     Modes,
     Users,
-    Failover,
     Certificate,
     Ids,
 }
 
 impl Check {
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 6] = [
         Self::Settings,
         Self::Peers,
         Self::Modes,
         Self::Users,
-        Self::Failover,
         Self::Certificate,
         Self::Ids,
     ];
@@ -60,7 +57,6 @@ impl Check {
             Self::Peers => "peers",
             Self::Modes => "modes",
             Self::Users => "users",
-            Self::Failover => "failover",
             Self::Certificate => "certificate",
             Self::Ids => "ids",
         }
@@ -69,7 +65,7 @@ impl Check {
     /// Returns the time for which a difference must last before it is logged.
     fn settling_time(self) -> Duration {
         match self {
-            Self::Settings | Self::Modes | Self::Users | Self::Failover => delay(SETTLING_TIME),
+            Self::Settings | Self::Modes | Self::Users => delay(SETTLING_TIME),
             Self::Peers | Self::Certificate | Self::Ids => Duration::ZERO,
         }
     }
@@ -122,7 +118,6 @@ pub(crate) fn find(server: &Server) -> Vec<Drift> {
     all.extend(foreign_peers(site));
     all.extend(modes::compare(server));
     all.extend(users::compare(server));
-    all.extend(absent_failover(server));
     all.extend(validities.iter().filter_map(|it| expiry(it, now)));
     all.extend(validities.iter().filter_map(missing_usage));
     all.extend(unloaded_certificate(server));
@@ -183,25 +178,6 @@ fn foreign_peers(site: &Site) -> Option<Drift> {
          it apart, remove it from `peer` and restart."
     };
     Some(Drift::new(Check::Peers, problem, cure))
-}
-
-/// Reports a fixed home that should be an elected one. Failover that has begun and is suspended is a problem of the home.
-fn absent_failover(server: &Server) -> Option<Drift> {
-    let is_wanted = server.global.config.failover.elects;
-    members(server).find_map(|site| match site.awaited_election() {
-        Some(AwaitedElection::First) => Some(Drift::new(
-            Check::Failover,
-            "failover has not begun, because there are fewer than three voters",
-            "The home is fixed, so locks, pops and scripts fail while it is down. Add a site or a --witness, and \
-             elections begin by themselves.",
-        )),
-        None if is_wanted && site.home_of(b"") != Some(ELECTED) => Some(Drift::new(
-            Check::Failover,
-            "--failover has no effect, because this cluster exists with a fixed home",
-            "Run `quipu home --auto` to elect the home, or remove the setting.",
-        )),
-        Some(AwaitedElection::Suspended) | None => None,
-    })
 }
 
 /// Reports a certificate that has ended, or ends soon. `now` is in seconds since 1970.

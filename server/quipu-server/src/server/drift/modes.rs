@@ -1,9 +1,10 @@
-//! The comparison of the setting `consistency` with the modes of the cluster.
+//! The comparison of the settings `consistency` and `merge` with the modes of the cluster.
 //!
 //! A start sets only the new and changed entries. A deleted entry therefore stays, as does a change by `quipu home`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quipu_site::Site;
 use quipu_store::{Mode, presets};
 
 use super::{Check, Drift, members};
@@ -23,23 +24,31 @@ struct Difference<'a> {
     actual: Mode,
 }
 
-/// Returns the prefixes whose modes differ from the setting.
+/// Returns the prefixes whose modes differ from the settings.
 ///
-/// A site without the setting accepts the modes of its cluster. If it has a configuration file, the line may have been
+/// A site without these settings accepts the modes of its cluster. If it has a configuration file, a line may have been
 /// deleted, so it still reports the prefixes that are weaker than the default.
 pub(super) fn compare(server: &Server) -> Vec<Drift> {
     let config = &server.global.config;
-    let entries = config.modes.iter();
-    let configured: Modes<'_> = entries.map(|(prefix, mode)| (&**prefix, *mode)).collect();
+    let has_settings = config.chosen_modes().next().is_some();
     let is_reported = |difference: &Difference<'_>| {
-        !configured.is_empty() || config.file.is_some() && difference.actual == Mode::Local
+        has_settings || config.file.is_some() && difference.actual < difference.configured
     };
 
-    let all: BTreeSet<_> = members(server)
-        .flat_map(|site| differences(&configured, &site.home_map().modes().collect()))
-        .filter(is_reported)
-        .collect();
-    all.iter().take(MAX_REPORTED).map(describe).collect()
+    let mut all = BTreeSet::new();
+    for homes in members(server).map(Site::home_map) {
+        // A cluster from before the default `strong` keeps its mode.
+        let default = if homes.has_choice(b"") {
+            Mode::Strong
+        } else {
+            Mode::Decisions
+        };
+        let mut configured = Modes::from([(&b""[..], default)]);
+        configured.extend(config.chosen_modes());
+        all.extend(differences(&configured, &homes.modes().collect()));
+    }
+    let reported = all.iter().filter(|difference| is_reported(difference));
+    reported.take(MAX_REPORTED).map(describe).collect()
 }
 
 fn differences<'a>(configured: &Modes<'a>, actual: &Modes<'a>) -> Vec<Difference<'a>> {
@@ -72,19 +81,23 @@ fn describe(difference: &Difference<'_>) -> Drift {
         configured, actual, ..
     } = difference;
     let prefix = difference.prefix.escape_ascii();
-    let (flag, entry) = if difference.prefix.is_empty() {
-        (String::new(), actual.to_string())
+    let (flag, line) = if difference.prefix.is_empty() {
+        (String::new(), format!("consistency {actual}"))
     } else {
         let quoted = shell_quote(String::from_utf8_lossy(difference.prefix));
-        (format!("--prefix {quoted} "), format!("{prefix}={actual}"))
+        let line = match actual {
+            Mode::Decisions => format!("merge {prefix}"),
+            Mode::Local | Mode::Strong => format!("consistency {prefix}={actual}"),
+        };
+        (format!("--prefix {quoted} "), line)
     };
 
     let problem = format!(
-        "the keys {prefix}* have the mode {actual}, but by the setting `consistency` they would be {configured}"
+        "the keys {prefix}* have the mode {actual}, but by the settings they would be {configured}"
     );
     let cure = format!(
-        "If you have just changed the setting, restart the remaining sites. To keep the mode, write `{entry}` into the \
-         setting of all sites, and restart them. To follow the setting, run `quipu home {flag}--mode {configured}`."
+        "If you have just changed the settings, restart the remaining sites. To keep the mode, add `{line}` to the \
+         settings of all sites, and restart them. To follow the settings, run `quipu home {flag}--mode {configured}`."
     );
     Drift::new(Check::Modes, problem, cure)
 }

@@ -191,7 +191,11 @@ pub(crate) fn consistency(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
                 .map(|(prefix, mode)| (display_prefix(prefix), mode.name()));
             return reply(out, modes.collect::<Vec<_>>());
         }
-        [prefix, mode] if is(mode, "remove") => (prefix_of(prefix), None),
+        [prefix, mode] if is(mode, "remove") => {
+            // No shorter prefix can apply to all keys, so they return to the default.
+            let prefix = prefix_of(prefix);
+            (prefix, prefix.is_empty().then_some(Mode::Strong))
+        }
         [prefix, mode] => {
             let mode = String::from_utf8_lossy(mode).parse();
             (
