@@ -252,14 +252,24 @@ impl Cluster {
         self.reply(at, dependency, receive);
     }
 
-    /// Sends the result of a request to a home, or of a blocking command.
+    /// Sends the result of a request to a home, or of a blocking command, as if it could show any key.
     pub(crate) fn reply_with_result(
         &mut self,
         at: usize,
         receive: impl FnOnce(&mut Self) + 'static,
     ) {
+        self.reply_to_task(at, &quipu_site::Task::default(), receive);
+    }
+
+    /// Sends the result of a request with this task.
+    pub(crate) fn reply_to_task(
+        &mut self,
+        at: usize,
+        task: &quipu_site::Task,
+        receive: impl FnOnce(&mut Self) + 'static,
+    ) {
         let mut dependency = Dependency::default();
-        self.host(at).record_result(&mut dependency);
+        self.host(at).record_result(&mut dependency, task);
         self.reply(at, dependency, receive);
     }
 

@@ -89,6 +89,5 @@ impl RaftHost for Environment<'_, '_> {
 /// Appends a record of Raft's log to the WAL, after all frames that the site has applied or made.
 pub(super) fn append(record: &Rope, cx: &mut Cx<'_>) {
     cx.commit();
-    cx.wal
-        .append(Frame::local(cx.store.id(), record), cx.now.monotonic);
+    cx.append_consensus(Frame::local(cx.store.id(), record));
 }

@@ -7,7 +7,7 @@ use std::fmt;
 
 use quipu_store::{CommandSpec, Database, ELECTED, Mode, Store, flag, presets};
 
-use crate::protocol::Task;
+use crate::protocol::{Task, arg_slices};
 use crate::replica::Replica;
 
 /// The reason why a script cannot call a command at the site where it runs. It is displayed as the error reply.
@@ -219,6 +219,16 @@ pub(crate) fn home_of<'a>(task: &Task, store: &'a Store, replica: &Replica) -> O
         .min_home_mode()
         .is_none_or(|from| store.homes.mode_of(&task.key) >= from);
     home_of_key(&task.key, store, replica).filter(|_| needs_home)
+}
+
+/// Returns true if each command of a task names keys, and all of these are strong.
+pub(crate) fn has_only_strong_keys(task: &Task, store: &Store) -> bool {
+    let is_strong = |key: &&[u8]| store.homes.mode_of(key) == Mode::Strong;
+    let names_strong_keys = |args: &Vec<_>| {
+        let keys = CommandSpec::find(args).map(|command| command.keys_of(&arg_slices(args)));
+        keys.is_some_and(|keys| !keys.is_empty() && keys.iter().all(is_strong))
+    };
+    !task.commands.is_empty() && task.commands.iter().all(names_strong_keys)
 }
 
 /// Returns the home of a key in any mode, or `None` if it has none or this site is a read replica.

@@ -188,13 +188,13 @@ impl<D: Disk, C> Host<D, C> {
             self.run_step(Input::Poll, cx);
         }
 
+        self.position_held_replies();
         self.write();
         self.actions.push_back(Action::Committed);
         if self.wal.end() != end {
             self.actions.push_back(Action::Progress);
         }
 
-        self.position_held_replies();
         self.release_replies();
         self.update_backpressure(cx);
     }
@@ -331,7 +331,7 @@ impl<D: Disk, C> Host<D, C> {
     /// Hands the appended frames to the disk, and requests the sync that a sale, a decision, a vote or a barrier waits for.
     fn write(&mut self) {
         let holdback = self.site.replica.holdback();
-        let is_urgent = !self.held.is_empty() || holdback.has_unwritten_results(&self.wal);
+        let is_urgent = self.has_replies_for_disk() || holdback.has_unwritten_results(&self.wal);
         self.wal.write(is_urgent);
 
         if holdback.awaits_sync(&self.wal) || self.site.syncs.is_due(&self.wal) {

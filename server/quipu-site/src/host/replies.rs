@@ -1,12 +1,16 @@
 //! The rule of acknowledgement: a reply is held until the changes that it depends on are durable.
 //!
 //! A reply always waits for its client's own changes. It also waits for those of other clients if it must not show
-//! anything that a crash can undo.
+//! anything that a crash can undo. A reply that shows no keys, such as that of `PING`, waits for nothing.
+//!
+//! No crash undoes a committed entry of an elected home, so a reply about strong keys does not wait for this site's copy.
+//! Other keys are read locally, and a restarted site would miss the entry until it has caught up.
 
 use quipu_store::{CommandSpec, Mode};
 
 use super::{Action, Disk, Durability, Host};
-use crate::protocol::WalOffset;
+use crate::home::routing::has_only_strong_keys;
+use crate::protocol::{Task, WalOffset};
 
 /// The changes on which the next replies of one client depend.
 #[derive(Clone, Copy, Debug, Default)]
@@ -18,6 +22,17 @@ pub struct Dependency {
     preceding: WalOffset,
     /// True if the client has read something that must be linearizable.
     is_linearizable: bool,
+    shown: ShownKeys,
+}
+
+/// The keys that replies can show.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum ShownKeys {
+    #[default]
+    None,
+    /// Only strong keys, in the results of requests.
+    Strong,
+    Any,
 }
 
 impl Dependency {
@@ -29,6 +44,12 @@ impl Dependency {
     /// Records that a script has ended. Scripts are linearizable, so a kill must not undo what it has read.
     pub const fn record_script(&mut self) {
         self.is_linearizable = true;
+        self.record_access();
+    }
+
+    /// Records that a reply can show any key, or something that follows from the keys.
+    pub const fn record_access(&mut self) {
+        self.shown = ShownKeys::Any;
     }
 
     /// Forgets what concerned only the replies so far.
@@ -44,7 +65,7 @@ impl Dependency {
 pub(super) struct HeldReply<C> {
     client: C,
     dependency: Dependency,
-    /// The end of the WAL after the commit that followed the commands. Unknown until that commit.
+    /// The end of the changes that the replies can show. Unknown until the commit that follows the commands.
     pub(super) position: Option<WalOffset>,
 }
 
@@ -79,12 +100,17 @@ impl<D: Disk, C> Host<D, C> {
         }
         dependency.preceding = self.wal.end();
         dependency.wrote = dependency.preceding + 1;
+        dependency.record_access();
     }
 
     /// Records that a client's request has its result. The reply waits until the WAL has that result, and all that the
     /// home knew. If this site has become the home meanwhile, the changes are still to be committed.
-    pub fn record_result(&mut self, dependency: &mut Dependency) {
+    pub fn record_result(&mut self, dependency: &mut Dependency, task: &Task) {
+        let shown = dependency.shown;
         self.record_write(dependency);
+        if has_only_strong_keys(task, &self.site.store) {
+            dependency.shown = shown.max(ShownKeys::Strong);
+        }
     }
 
     /// Records that a client has run a command that writes nothing. `args` do not include its name.
@@ -92,6 +118,7 @@ impl<D: Disk, C> Host<D, C> {
     /// The read of a strong key is linearizable, so a kill must not undo what it has shown.
     #[inline]
     pub fn record_read(&self, dependency: &mut Dependency, command: &CommandSpec, args: &[&[u8]]) {
+        dependency.record_access();
         let is_strong = |key: &[u8]| self.site.home_map().mode_of(key) == Mode::Strong;
         dependency.is_linearizable |= match command.only_key(args) {
             Some(key) => is_strong(key),
@@ -102,9 +129,15 @@ impl<D: Disk, C> Host<D, C> {
     /// Returns true if a client's replies must be [held](Self::hold).
     ///
     /// If more than [`Durability::Written`] is promised, replies to all reads wait, because they can show changes of
-    /// other clients. The same holds if all keys are strong, even for commands that name none.
+    /// other clients. The same holds if all keys are strong, even for reads that name none.
     #[inline]
     pub fn must_hold(&self, dependency: Dependency) -> bool {
+        dependency.shown != ShownKeys::None && self.is_at_risk(dependency)
+    }
+
+    /// Returns true if a crash could undo something that replies about keys promise.
+    #[inline]
+    fn is_at_risk(&self, dependency: Dependency) -> bool {
         dependency.wrote > self.wal.written()
             || dependency.is_linearizable
             || self.wal.durability() != Durability::Written
@@ -131,12 +164,26 @@ impl<D: Disk, C> Host<D, C> {
         !self.held.is_empty()
     }
 
-    /// Makes the replies that were held since the previous commit wait for the present end of the WAL.
+    /// Returns true if a held reply waits for the disk.
+    pub(super) fn has_replies_for_disk(&self) -> bool {
+        let durable = self.wal.durable();
+        let mut positions = self.held.iter().rev().map(|held| held.position);
+        positions.any(|position| position.is_none_or(|it| it > durable))
+    }
+
+    /// Makes the replies that were held since the previous commit wait for the changes that they can show.
     pub(super) fn position_held_replies(&mut self) {
         let end = self.wal.end();
+        let end_for_strong = match self.wal.durability() {
+            Durability::Synced => self.site.replica.holdback().undoable_end(&self.wal),
+            // A write is quick, and a site without a disk keeps no entry.
+            Durability::Written | Durability::SharedLog => end,
+        };
+
         let held = self.held.iter_mut().rev();
         for held in held.take_while(|held| held.position.is_none()) {
-            held.position = Some(end);
+            let is_strong = held.dependency.shown == ShownKeys::Strong;
+            held.position = Some(if is_strong { end_for_strong } else { end });
         }
     }
 

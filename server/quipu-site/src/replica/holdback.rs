@@ -7,6 +7,8 @@
 //! Results wait until they are *durable*, as far as the fsync policy promises. Sales and transfers wait until they are
 //! *synced*, that is, on disk. So do *interim decisions*: those of a fixed home that stands in for an elected one.
 
+use std::ops::Range;
+
 use crate::protocol::WalOffset;
 use crate::wal::Wal;
 
@@ -19,6 +21,8 @@ pub(crate) struct Holdback {
     escrow: WalOffset,
     /// The end of the WAL after the latest interim decision.
     interim: WalOffset,
+    /// The latest part of the WAL that has only records of Raft's log and committed entries.
+    consensus: Range<WalOffset>,
     /// True while the directory is marked as behind, so that a restart would first catch up with all members. Results
     /// and interim decisions may then be sent unsynced.
     is_marked_behind: bool,
@@ -43,6 +47,24 @@ impl Holdback {
             "the WAL has shrunk below a decision"
         );
         self.interim = end;
+    }
+
+    /// Records the place of a record of Raft's log, which no reply shows, or of an entry, which a majority has on disk.
+    pub(super) fn record_consensus(&mut self, place: Range<WalOffset>) {
+        if self.consensus.end == place.start {
+            self.consensus.end = place.end;
+        } else {
+            self.consensus = place;
+        }
+    }
+
+    /// Returns the end of the latest change that a power cut could undo.
+    pub(crate) fn undoable_end(&self, wal: &dyn Wal) -> WalOffset {
+        if self.consensus.end == wal.end() {
+            self.consensus.start
+        } else {
+            wal.end()
+        }
     }
 
     pub(super) const fn set_marked_behind(&mut self, is_marked_behind: bool) {

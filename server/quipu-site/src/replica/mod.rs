@@ -27,7 +27,7 @@ use std::borrow::Cow;
 use std::ops::RangeBounds;
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Frame, FrameError, Rope, Store, UnseenWrites, Version};
+use quipu_store::{ELECTED, Frame, FrameError, Rope, Store, UnseenWrites, Version};
 use tracing::debug;
 
 use crate::clock::Clock;
@@ -383,6 +383,14 @@ impl Cx<'_> {
         }
     }
 
+    /// Appends a record of Raft's log or a committed entry to the WAL.
+    pub(crate) fn append_consensus(&mut self, frame: Frame) {
+        let start = self.wal.end();
+        self.wal.append(frame, self.now.monotonic);
+        let holdback = &mut self.replica.holdback;
+        holdback.record_consensus(start..self.wal.end());
+    }
+
     /// Returns the WAL position up to which this site's own frames may be sent.
     pub(crate) fn sendable_offset(&mut self) -> WalOffset {
         self.replica.holdback.sendable_offset(self.wal)
@@ -536,7 +544,11 @@ impl Cx<'_> {
                 self.store.knows_change(last),
                 "{last:?} is logged, but not applied"
             );
-            self.wal.append(frame, self.now.monotonic);
+            if frame.incarnation.node.as_str() == ELECTED {
+                self.append_consensus(frame);
+            } else {
+                self.wal.append(frame, self.now.monotonic);
+            }
         }
     }
 }

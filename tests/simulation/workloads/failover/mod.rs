@@ -117,6 +117,7 @@ struct Request {
     purpose: Purpose,
     incarnation: ReplicaId,
     since: u64,
+    task: Task,
     /// The keys on which the command blocks. Empty for a command that does not block.
     sources: Vec<String>,
     /// The connection of a forwarded request, unless it is the one for pipelines.
@@ -329,7 +330,7 @@ impl Cluster {
             Ok(replies) => {
                 self.trace(|| format!("s{at}: ({number}) -> {replies:?}"));
                 self.record_taken(&request, &replies);
-                self.reply_with_result(at, move |cluster| {
+                self.reply_to_task(at, &request.task.clone(), move |cluster| {
                     cluster.check_replies(at, &request, replies);
                 });
             }
@@ -569,12 +570,13 @@ impl Cluster {
         } else {
             0
         };
-        let first = Task {
+        let split = |line: &&str| line.split(' ').map(ByteBuf::from).collect();
+        let task = Task {
             database,
-            commands: vec![lines[0].split(' ').map(ByteBuf::from).collect()],
+            commands: lines.iter().map(split).collect(),
             ..Task::default()
         };
-        let sources = first
+        let sources = task
             .sources()
             .into_iter()
             .map(|key| String::from_utf8_lossy(key).into_owned());
@@ -583,6 +585,7 @@ impl Cluster {
             incarnation: self.site(at).id(),
             since: self.now,
             sources: sources.collect(),
+            task,
             connection: None,
         };
         if matches!(request.purpose, Purpose::Pop) {
@@ -590,7 +593,7 @@ impl Cluster {
         }
 
         if !request.sources.is_empty() {
-            return self.submit_blocking(at, request, lines[0], first);
+            return self.submit_blocking(at, request, lines[0]);
         }
         match self.send_commands(at, &mut request, database, lines) {
             Submitted::Local => {
@@ -640,8 +643,9 @@ impl Cluster {
         }
     }
 
-    /// Runs a blocking command. It first sets the key of `task`, by which the command is routed.
-    fn submit_blocking(&mut self, at: usize, request: Request, line: &str, mut task: Task) {
+    /// Runs a blocking command. It first sets the key by which the command is routed.
+    fn submit_blocking(&mut self, at: usize, request: Request, line: &str) {
+        let mut task = request.task.clone();
         if let Placement::Home { key, .. } = placement(self, at, line) {
             task.key = ByteBuf::from(key);
         }

@@ -121,11 +121,11 @@ impl Session {
         };
 
         if !self.out.is_full()
-            && let Some(shard) = server.shards.get_mut(range)
+            && let Ok((shard, global)) = server.shard_mut(range)
             && shard.requests.remove(number).is_some()
+            && let Some(request) = self.request.take()
         {
-            self.request = None;
-            self.dependencies.record_result(shard);
+            return self.record_result(shard, global, &request.task);
         }
         self.abandon_blocking(server);
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use quipu_site::{Dependency, WalOffset};
+use quipu_site::{Dependency, Task, WalOffset};
 use quipu_store::CommandSpec;
 
 use crate::registry::Outgoing;
@@ -18,6 +18,8 @@ pub(super) struct Dependencies {
     earlier: Vec<ShardUse>,
     /// The end of the client's changes in each range, when it last left that range. It is kept for `WAIT`.
     written_before: BTreeMap<u16, WalOffset>,
+    /// True if a reply can show the keys of any of these shards.
+    has_access: bool,
 }
 
 /// A client's use of one shard.
@@ -45,6 +47,7 @@ impl Dependencies {
             },
             earlier: Vec::new(),
             written_before: BTreeMap::new(),
+            has_access: false,
         }
     }
 
@@ -69,6 +72,17 @@ impl Dependencies {
         self.earlier.push(previous);
     }
 
+    /// Records that a command is about to run at this site. Writes of the store have their own record, and the commands
+    /// of a transaction come here one by one.
+    #[inline]
+    pub(super) fn record_command(&mut self, command: &CommandSpec) {
+        self.has_access |= if command.is_store() {
+            !command.writes
+        } else {
+            !matches!(command.group.name, "connection" | "pubsub" | "transactions")
+        };
+    }
+
     /// Records that the shard's next frame has changes of the client.
     #[inline]
     pub(super) fn record_write(&mut self, shard: &mut Shard) {
@@ -78,9 +92,10 @@ impl Dependencies {
     }
 
     /// Records that the shard has the result of a request to a home.
-    pub(super) fn record_result(&mut self, shard: &mut Shard) {
+    pub(super) fn record_result(&mut self, shard: &mut Shard, task: &Task) {
         self.record_use(shard.range());
-        shard.host.record_result(&mut self.latest.dependency);
+        shard.host.record_result(&mut self.latest.dependency, task);
+        self.latest.needs_commit = true;
     }
 
     /// Records that a command has only read from the shard.
@@ -100,12 +115,15 @@ impl Dependencies {
 
     /// Requests the commits that the commands need, and lets each shard hold their replies until then.
     pub(super) fn hold(&mut self, shards: &mut Shards, replies: Option<&Rc<Outgoing>>) {
-        for used in self.earlier.drain(..).chain([self.latest]) {
+        for mut used in self.earlier.drain(..).chain([self.latest]) {
             // A shard that has moved away has passed its changes on.
             let Some(shard) = shards.get_mut(used.range) else {
                 continue;
             };
 
+            if self.has_access {
+                used.dependency.record_access();
+            }
             let held = replies.filter(|_| shard.host.must_hold(used.dependency));
             if let Some(replies) = held {
                 replies.hold();
@@ -119,6 +137,7 @@ impl Dependencies {
         self.latest.needs_commit = false;
         if replies.is_some() {
             self.latest.dependency.end_batch();
+            self.has_access = false;
         }
     }
 

@@ -223,6 +223,9 @@ impl Session {
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     pub(in crate::client) fn route(&mut self, server: &mut Server, call: Routed<'_>) -> Result<()> {
+        if self.destination.is_none() {
+            self.dependencies.record_command(call.command);
+        }
         let is_done = server.shards.has_several() && fan_out::run(server, self, call)?;
         if !is_done {
             self.run(server, call);

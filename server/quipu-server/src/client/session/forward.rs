@@ -438,8 +438,7 @@ impl Session {
             self.out.discard_from(start);
         }
 
-        self.dependencies.record_result(shard);
-        self.record_write(shard, global);
+        self.record_result(shard, global, &result.task);
     }
 
     /// Writes one reply of a batch. For a command that runs in every range, it merges the reply with those of the

@@ -406,10 +406,21 @@ impl Session {
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     pub(super) fn record_write(&mut self, shard: &mut Shard, global: &Global) {
+        self.inform_migration(global);
+        self.dependencies.record_write(shard);
+    }
+
+    /// Does the same for the result of a request.
+    fn record_result(&mut self, shard: &mut Shard, global: &Global, task: &Task) {
+        self.inform_migration(global);
+        self.dependencies.record_result(shard, task);
+    }
+
+    #[inline]
+    fn inform_migration(&self, global: &Global) {
         if let Some(following) = global.migration.following() {
             following.progress.record_write(self.client.is_own());
         }
-        self.dependencies.record_write(shard);
     }
 
     /// Records a write, and serves the clients that it unblocks. In a transaction they wait for its end.
