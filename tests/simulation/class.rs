@@ -25,6 +25,7 @@ pub(crate) const FIXED: Profile = Profile {
 
     roles: &[Voter; 3],
     elects: false,
+    modes: &[],
     uses_shared_log: false,
     has_read_replica: false,
     ranges: 0,

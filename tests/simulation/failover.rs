@@ -154,6 +154,7 @@ pub(crate) const USUAL: Profile = Profile {
     name: "three sites",
     roles: &[Voter; 3],
     elects: true,
+    modes: &[],
     uses_shared_log: false,
     has_read_replica: false,
     ranges: 0,

@@ -11,7 +11,8 @@
 //! QUIPU_SEED=7 cargo test -p quipu-simulation -- --ignored --nocapture --exact class::kills
 //! ```
 //!
-//! - `class.rs`, `failover.rs`: the tests, for a fixed and for an elected home. Each is a list of profiles.
+//! - `defaults.rs`: the tests with the server's default settings. Each is a list of profiles.
+//! - `class.rs`, `failover.rs`: those with keys that merge, for a fixed and for an elected home.
 //! - `sharding.rs`: the tests with several ranges, which move between servers.
 //! - `scenarios.rs`: scripted runs with an exact outcome. `ageing/`: the costs of an old cluster.
 //! - `catch_up.rs`: snapshots over links that fail.
@@ -54,6 +55,7 @@ mod ageing;
 mod catch_up;
 mod class;
 mod cluster;
+mod defaults;
 mod departures;
 mod failover;
 mod faults;

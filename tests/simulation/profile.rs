@@ -1,6 +1,7 @@
 //! The configuration of a run.
 
 use quipu_site::{Durability, Role};
+use quipu_store::Mode;
 
 use crate::cluster::Cluster;
 use crate::cluster::memory::MemoryLimit;
@@ -25,6 +26,8 @@ pub(crate) struct Profile {
     pub(crate) roles: &'static [Role],
     /// True if the home is elected, and false if it is fixed.
     pub(crate) elects: bool,
+    /// The modes of prefixes with which the cluster is created. Without any, all keys have the mode `decisions`.
+    pub(crate) modes: &'static [(&'static str, Mode)],
     pub(crate) uses_shared_log: bool,
     pub(crate) has_read_replica: bool,
     /// The number of ranges, or 0 without sharding. Ranges need a shared log.
@@ -86,6 +89,13 @@ impl Profile {
     /// Returns true if one of these faults can happen.
     pub(crate) fn has_any(&self, faults: &[Fault]) -> bool {
         faults.iter().any(|fault| self.faults.contains(fault))
+    }
+
+    /// Returns true if the cluster is created with this key in the mode `strong`.
+    pub(crate) fn is_strong(&self, key: &str) -> bool {
+        let matching = self.modes.iter().filter(|(it, _)| key.starts_with(it));
+        let longest = matching.max_by_key(|(prefix, _)| prefix.len());
+        longest.is_some_and(|(_, mode)| *mode == Mode::Strong)
     }
 
     /// Returns true if a site can lose frames that it has confirmed, and that the others have dropped from their WALs.

@@ -14,6 +14,7 @@ use quipu_store::Standing;
 
 use crate::class::FIXED;
 use crate::cluster::Cluster;
+use crate::defaults::{DEFAULTS, with_each_mode};
 use crate::failover::USUAL;
 use crate::faults::Fault::{self, *};
 use crate::profile::Profile;
@@ -22,7 +23,7 @@ use crate::search::{sample, search};
 use crate::workloads::Workload;
 
 /// The number of seeds in an ordinary run of a class.
-const SEEDS: u64 = 40;
+const SEEDS: u64 = 200;
 
 const MOVES_AND_KILLS: &[Fault] = &[
     MoveRange,
@@ -152,6 +153,22 @@ fn moves_of_voters() {
         ..USUAL
     };
     search(SEEDS, &[profile]);
+}
+
+#[test]
+#[ignore = "slow: many seeds"]
+fn moves_with_defaults() {
+    let profiles = [&[Voter; 2][..], &[Voter; 3], &[Voter; 4]].map(|roles| Profile {
+        name: "moves, drains and power cuts with the default settings",
+        ranges: 2,
+        roles,
+        uses_shared_log: true,
+        latencies: &[1, 10],
+        duration: 6000,
+        faults: MOVES_AND_KILLS,
+        ..DEFAULTS
+    });
+    search(2 * SEEDS, &with_each_mode(&profiles));
 }
 
 /// A scenario: NATS begins to fail at about the time at which two servers are drained. Random faults follow.

@@ -151,6 +151,7 @@ impl Cluster {
             sabotage: None,
             begins_elected: profile.elects
                 && (matches!(profile.workload, Workload::Counts | Workload::StrongStocks)
+                    || !profile.modes.is_empty()
                     || rng.bool()),
             rng,
             now: 0,

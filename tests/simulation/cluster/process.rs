@@ -151,8 +151,10 @@ impl Cluster {
         let peers = (0..self.profile.roles.len().max(known))
             .filter(|other| *other != at && !machine.is_on_shared_log);
         let bootstraps = at == 0 && machine.process == 0 && !machine.is_on_shared_log;
+        let modes = self.profile.modes.iter();
 
         Settings {
+            initial_modes: modes.map(|(it, mode)| (Vec::from(*it), *mode)).collect(),
             peers: peers.map(|other| other.to_string()).collect(),
             cluster: bootstraps.then_some(NonZeroU64::MIN),
             snapshot_after: self.timing.snapshot_after,

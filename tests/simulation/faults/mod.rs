@@ -291,7 +291,7 @@ impl Cluster {
 
     pub(crate) fn inject(&mut self, fault: Fault, at: usize) {
         let count = self.machines.len();
-        let other = (at + self.rng.usize(1..count)) % count;
+        let other = (at + self.rng.usize(1..count.max(2))) % count;
         let longest = self.draw(self.profile.downtimes);
         let downtime = self.rng.u64(1..=longest);
 

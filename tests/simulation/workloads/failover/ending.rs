@@ -21,6 +21,7 @@ const KEYS: [&str; 10] = [
 
 impl Cluster {
     /// Waits until the sites have elected a leader. If the cluster has begun with a fixed home, its operator switches.
+    /// Fewer than three sites keep a fixed home.
     pub(crate) fn prepare_failover(
         &mut self,
         work: &'static [Work],
@@ -34,7 +35,7 @@ impl Cluster {
             if !is_elected && !cluster.begins_elected {
                 cluster.submit_admin_command(0, "QUIPU.HOME * AUTO");
             }
-            ensure(is_elected, || "the home is not elected".to_owned())
+            ensure(is_elected || cluster.machines.len() < 3, || "the home is not elected".to_owned())
         })?;
         self.run_until_goal(|cluster| {
             check_leader(cluster).and_then(|()| cluster.check_same_version())
@@ -62,7 +63,8 @@ impl Cluster {
             cluster.check_same_version()?;
             check_idle(cluster)
         })?;
-        check_content(self)
+        check_content(self)?;
+        self.check_totals()
     }
 }
 

@@ -13,8 +13,10 @@ const JOB: &str = "job";
 
 #[derive(Default)]
 pub(crate) struct Jobs {
-    /// The change that has added each job to a list or a set. Entries of the stream have none.
+    /// The plain write that has added each job to a list or a set. Other jobs have none.
     added: Vec<Option<(ReplicaId, u64)>>,
+    /// The jobs whose push the home has acknowledged.
+    acknowledged: BTreeSet<usize>,
     received: BTreeSet<usize>,
     /// The requests whose results some site has applied.
     results: BTreeSet<(ReplicaId, u64)>,
@@ -30,9 +32,16 @@ impl Jobs {
         format!("{JOB}{}", self.added.len())
     }
 
-    /// Records the next job. `change` is the incarnation and number of its push, or `None` for a stream entry.
-    pub(crate) fn record_added(&mut self, change: Option<(ReplicaId, u64)>) {
+    /// Records the next job, and returns its number. `change` is the incarnation and number of its push. A stream entry
+    /// or a push at the home has none.
+    pub(crate) fn record_added(&mut self, change: Option<(ReplicaId, u64)>) -> usize {
         self.added.push(change);
+        self.added.len() - 1
+    }
+
+    /// Records the reply to a push at the home.
+    pub(crate) fn acknowledge(&mut self, job: usize) {
+        self.acknowledged.insert(job);
     }
 
     /// Records that a client of this incarnation has sent a pop, which is unanswered until [`Self::receive`].
@@ -71,7 +80,7 @@ impl Jobs {
     /// that of all sites, and `alive` has their current incarnations.
     ///
     /// As with Redis, a job can be lost with the reply to a client whose own site has ended. A power cut can also lose
-    /// a push that no decision has seen. Stream entries are checked only for duplicates.
+    /// a plain push that no decision has seen. Stream entries are checked only for duplicates.
     pub(crate) fn check(
         &mut self,
         remaining: &Reply,
@@ -87,8 +96,10 @@ impl Jobs {
         }
 
         for (job, change) in self.added.iter().enumerate() {
-            let Some((pusher, number)) = *change else {
-                continue;
+            let is_pushed = match *change {
+                Some((pusher, number)) => version.of(pusher) >= number,
+                None if self.acknowledged.contains(&job) => true,
+                None => continue,
             };
             let taker = self.takers.get(&job).filter(|taker| !alive.contains(taker));
             // Each unanswered pop explains one lost job.
@@ -100,7 +111,7 @@ impl Jobs {
                 _ => false,
             };
 
-            match (version.of(pusher) >= number, found.contains(&job)) {
+            match (is_pushed, found.contains(&job)) {
                 (true, false) if !taker.is_some_and(explains_loss) => {
                     return Err(format!("{JOB}{job} is lost"));
                 }

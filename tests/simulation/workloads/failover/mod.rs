@@ -3,12 +3,13 @@
 //! A *log* is a list or a string to which clients append unique values, and an *access* is an append to a log or a read
 //! of it.
 //!
-//! - `jobs.rs`, `locks.rs`, `flushes.rs`: the checks during a run. `ending.rs`: those after it.
+//! - `jobs.rs`, `locks.rs`, `flushes.rs`, `totals.rs`: the checks during a run. `ending.rs`: those after it.
 
 mod ending;
 mod flushes;
 mod jobs;
 mod locks;
+mod totals;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,6 +29,7 @@ use crate::workloads::text;
 use flushes::{Flushes, Kind, PLAIN_SET, STRONG_SET};
 use jobs::Jobs;
 use locks::Locks;
+use totals::{TotalAccess, Totals};
 
 /// The keys that hold jobs, each with the command that lists them.
 pub(crate) const QUEUES: [&str; 3] = ["LRANGE queue 0 -1", "LRANGE active 0 -1", "SMEMBERS set"];
@@ -48,7 +50,7 @@ const READ_CLOCK: &str =
 /// One kind of client action. A profile lists the kinds from which its clients draw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Work {
-    /// Adds a job with a plain write.
+    /// Adds a job, with a plain write unless its key is strong.
     Push,
     Pop,
     BlockingPop,
@@ -77,6 +79,8 @@ pub(crate) enum Work {
     Watch,
     /// Increments a counter with a plain write, and reads it in a script.
     Count,
+    /// Increments or reads a counter that may be strong. It needs `--fsync always`.
+    Total,
     /// Changes a key with a TTL, with a plain write or in a script.
     Cache,
     /// Adds a member to a set in the database that is flushed, with a plain write or a strong one.
@@ -103,6 +107,7 @@ pub(crate) struct Clients {
     pub(crate) locks: Locks,
     pub(crate) flushes: Flushes,
     pub(crate) logs: Logs,
+    totals: Totals,
     /// The contents of the scripted log that plain reads have shown.
     pub(crate) peeked: BTreeSet<Vec<usize>>,
     /// The values that pipelines have published after appending them.
@@ -133,6 +138,8 @@ impl Request {
 /// The meaning of a request's replies.
 #[derive(Debug)]
 enum Purpose {
+    /// The addition of the job with this number.
+    Push(usize),
     Pop,
     Lock(usize),
     Extend(usize),
@@ -142,6 +149,7 @@ enum Purpose {
     Watch(usize),
     /// A read of a counter, whose reply must be at least this number.
     Count(i64),
+    Total(TotalAccess),
     /// The command with this number in the database that is flushed.
     Flushed(usize),
     /// The command must succeed, whatever its reply.
@@ -257,6 +265,7 @@ impl Cluster {
                 );
             }
             Work::Peek => self.peek(at),
+            Work::Total => self.use_total(at),
             Work::Watch => {
                 let next = self.last_number(at) + 1;
                 self.submit(
@@ -374,9 +383,29 @@ impl Cluster {
         reply
     }
 
+    /// Runs a write that needs no decision: at the home if its key is strong, and otherwise as a plain write.
+    fn run_write(&mut self, at: usize, line: &str) {
+        if self.names_strong_key(line) {
+            self.submit(at, Purpose::Other, &[line]);
+        } else {
+            self.run_plain_write(at, line);
+        }
+    }
+
+    /// Returns true if the profile makes the first argument of a command a strong key.
+    fn names_strong_key(&self, line: &str) -> bool {
+        let key = line.split(' ').nth(1);
+        key.is_some_and(|key| self.profile.is_strong(key))
+    }
+
     fn push(&mut self, at: usize) {
         let command = self.draw(&["RPUSH queue", "RPUSH queue", "LPUSH queue", "SADD set"]);
         let line = format!("{command} {}", self.clients.jobs.next_name());
+        if self.names_strong_key(&line) {
+            let job = self.clients.jobs.record_added(None);
+            return self.submit(at, Purpose::Push(job), &[&line]);
+        }
+
         // The push is then the next change.
         self.commit(at);
         let store = self.site(at).inspect();
@@ -388,7 +417,7 @@ impl Cluster {
     fn use_cache(&mut self, at: usize) {
         let key = self.draw(&CACHES);
         if self.rng.bool() {
-            self.run_plain_write(at, &format!("SET {key} 0 PX {CACHE_TTL}"));
+            self.run_write(at, &format!("SET {key} 0 PX {CACHE_TTL}"));
         } else {
             self.submit(
                 at,
@@ -424,7 +453,7 @@ impl Cluster {
         }
         let line = format!("XADD stream * job {}", self.clients.jobs.next_name());
         self.clients.jobs.record_added(None);
-        self.run_plain_write(at, &line);
+        self.run_write(at, &line);
     }
 
     /// Picks an open request of a site, and lets its client disconnect or time out.
@@ -485,7 +514,7 @@ impl Cluster {
             }
             (Work::Release, Some((client, _))) => {
                 self.clients.locks.release(client);
-                if shown == Some(client) && self.rng.bool() {
+                if shown == Some(client) && !self.profile.is_strong("lock") && self.rng.bool() {
                     self.run_plain_write(at, "DEL lock");
                 } else {
                     self.submit(
@@ -707,6 +736,7 @@ impl Cluster {
             locks,
             flushes,
             logs,
+            totals,
             numbers,
             ..
         } = &mut self.clients;
@@ -722,6 +752,11 @@ impl Cluster {
                 flushes.complete(*number);
                 Ok(())
             }
+            (Purpose::Push(job), Reply::Integer(_)) => {
+                jobs.acknowledge(*job);
+                Ok(())
+            }
+            (Purpose::Total(access), reply) => totals.record_reply(access, reply),
             (Purpose::Pop, reply) => jobs.receive(*incarnation, reply),
             (Purpose::Lock(client), Reply::Status(_)) => locks
                 .hold(*client, *since, now)
