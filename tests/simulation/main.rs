@@ -15,6 +15,7 @@
 //! - `class.rs`, `failover.rs`: those with keys that merge, for a fixed and for an elected home.
 //! - `sharding.rs`: the tests with several ranges, which move between servers.
 //! - `scenarios.rs`: scripted runs with an exact outcome. `ageing/`: the costs of an old cluster.
+//! - `durability.rs`: scripted runs about the syncs that replies, frames and new sites wait for.
 //! - `catch_up.rs`: snapshots over links that fail.
 //! - `resources.rs`: the limits of memory and disk space.
 //! - `departures.rs`: sites that leave, and lost stock.
@@ -57,6 +58,7 @@ mod class;
 mod cluster;
 mod defaults;
 mod departures;
+mod durability;
 mod failover;
 mod faults;
 mod known_defects;

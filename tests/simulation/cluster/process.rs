@@ -3,9 +3,10 @@
 use std::num::NonZeroU64;
 
 use quipu_crdt::ReplicaId;
+use quipu_site::data_dir::mark_fetching;
 use quipu_site::{
     Action, Dependency, Disk as _, Durability, Effect, EngineReply, Evictor, Host, HostContext,
-    Input, MERGING, ON_SHARED_LOG, Opened, RESTORED, Settings, Site, SnapshotStep, Wal as _,
+    Input, MERGING, ON_SHARED_LOG, Opened, RESTORED, Role, Settings, Site, SnapshotStep, Wal as _,
 };
 use quipu_store::{CommandSpec, Frame, Replies, Reply};
 
@@ -72,6 +73,9 @@ impl Cluster {
 
         self.machines[at].started = self.true_time();
         opened.store.set_time(self.clocks(at).wall.0);
+        if !opened.has_cluster() && self.machines[at].is_on_shared_log && self.machines[at].role != Role::Witness {
+            mark_fetching(&self.machines[at].disk, true).expect("the disk works at a start");
+        }
         let mut site = Site::open(opened, self.settings(at), seed);
         if storage.is_behind() {
             site.mark_behind();

@@ -9,7 +9,7 @@ use std::io;
 use quipu_crdt::ReplicaId;
 use quipu_site::data_dir::{
     DataDirWriter, Files, HEAD, OpenError, PendingSync, WalWriter, append_record, file_name,
-    identify, is_behind, is_restored, mark_behind, mark_if_copied, open, read_absences, record,
+    identify, is_behind, is_restored, is_fetching, mark_behind, mark_fetching, mark_if_copied, open, read_absences, record,
     records, write_absences,
 };
 use quipu_site::{
@@ -355,6 +355,14 @@ impl quipu_site::Disk for Storage {
 
     fn record_absences(&mut self, absences: &Absences) -> io::Result<()> {
         write_absences(&self.disk, absences)
+    }
+
+    fn is_fetching(&self) -> bool {
+        is_fetching(&self.disk)
+    }
+
+    fn end_fetching(&mut self) -> io::Result<()> {
+        mark_fetching(&self.disk, false)
     }
 
     fn mark_behind(&mut self, is_behind: bool) -> io::Result<()> {

@@ -3,7 +3,7 @@
 use std::num::NonZeroU64;
 
 use quipu_crdt::NodeName;
-use quipu_site::data_dir::mark_behind;
+use quipu_site::data_dir::{mark_behind, mark_fetching};
 use quipu_site::{Settings, Site};
 use quipu_store::{Mode, Store, Version, presets};
 
@@ -16,7 +16,6 @@ use crate::server::{ServerHandle, Shards};
 use crate::shard::saves::foreign_dump;
 use crate::shard::{NetworkEffects, Shard};
 use crate::storage::files::Directory;
-use crate::storage::ranges::mark_fetching;
 use crate::storage::recovery::{Recovered, WITNESS, recover};
 
 /// The minimum growth of the WAL, in bytes, after which a snapshot is made.
@@ -102,8 +101,8 @@ pub(crate) fn open(
         site.set_metadata(WITNESS, b"1");
     }
 
-    if is_new && config.ranges.is_some() && config.shared_log.is_some() && !config.is_witness() {
-        mark_fetching(&directory, true).map_err(failed)?;
+    if is_new && config.shared_log.is_some() && !config.is_witness() {
+        mark_fetching(&Directory(directory.clone()), true).map_err(failed)?;
     }
 
     if let Some(previous_name) = &previous_name {

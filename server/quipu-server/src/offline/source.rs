@@ -16,7 +16,7 @@ use crate::error::StartError;
 use crate::storage::files::Directory;
 use crate::storage::files::create_private_dir;
 use crate::storage::loading::bytes_to_load;
-use crate::storage::ranges::{ASSIGNED, FETCHING, is_fetching};
+use crate::storage::ranges::{ASSIGNED, is_fetching};
 use crate::storage::watermark::Watermark;
 
 /// An existing data directory.
@@ -158,7 +158,7 @@ impl<'a> SourceDir<'a> {
         for (from, to) in self.shards().iter().zip(&self.shards_in(root)) {
             create_private_dir(to).map_err(unusable(to))?;
             // The marker comes first, because a running server can finish its fetch during the copy.
-            copy_if_present(from, to, FETCHING)?;
+            copy_if_present(from, to, data_dir::FETCHING)?;
             let [source, target] = [from, to].map(|dir| Directory(dir.clone()));
             size += data_dir::backup(&source, &target, Watermark::read(from), &mut *progress)
                 .map_err(|error| OfflineError::of_copy(error, from, to))?;

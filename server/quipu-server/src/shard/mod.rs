@@ -97,8 +97,6 @@ pub(crate) struct Shard {
     /// True once the site has loaded its data and caught up with the shared log. Before that, clients could read an
     /// older state. It stays false without a shared log.
     has_caught_up: bool,
-    /// The end of the WAL when a new range had received all its data.
-    fetched_end: Option<WalOffset>,
     commit_requested: Rc<Notify>,
     writes_resumed: Rc<Notify>,
     /// See [`Shard::notify_progress`].
@@ -153,7 +151,6 @@ impl Shard {
             stamp: None,
             lost_homes: BTreeSet::new(),
             has_caught_up: false,
-            fetched_end: None,
             commit_requested: Rc::default(),
             writes_resumed: Rc::default(),
             progress: watch::Sender::new(()),

@@ -1,12 +1,9 @@
 //! The periodic work of a shard, around that of its host.
 
-use quipu_site::Wal;
-
 use super::global::Global;
 use super::{Shard, ShardHost};
 use crate::clock::{monotonic, now};
 use crate::config::Config;
-use crate::storage::ranges::{is_fetching, mark_fetching};
 
 impl Shard {
     /// Does the periodic work, every 100 ms. While a script is paused, it skips everything that can change the store.
@@ -81,7 +78,7 @@ impl Shard {
         self.log_disk_space();
         self.log_join();
         self.log_clock_events();
-        self.has_caught_up = self.has_caught_up || self.try_finish_catch_up();
+        self.has_caught_up = self.has_caught_up || self.is_current();
 
         let site = self.host.site();
         self.election.update(site, global, &self.logger);
@@ -96,19 +93,11 @@ impl Shard {
             .tick(self.host.site(), home, reads_backlog, monotonic());
     }
 
-    /// Returns true if the site has reached the end of the shared log. A new range must also have written that data to
-    /// its files, because backups count it from then on.
-    fn try_finish_catch_up(&mut self) -> bool {
-        let (site, wal) = (self.host.site(), self.host.wal());
-        if site.is_loading() || site.shared_log_confirmed_offset().is_none() {
-            return false;
-        }
-        if !is_fetching(&self.directory) {
-            return true;
-        }
-
-        let end = *self.fetched_end.get_or_insert(wal.end());
-        wal.written() >= end && mark_fetching(&self.directory, false).is_ok()
+    /// Returns true if the site has reached the end of the shared log. A new range must also have that data on disk,
+    /// because backups count it from then on.
+    fn is_current(&self) -> bool {
+        let site = self.host.site();
+        !site.is_loading() && site.shared_log_confirmed_offset().is_some() && !self.host.is_fetching()
     }
 
     /// Stores this site's long name if it may write, and passes all long names to the logger. A name is *long* if a

@@ -20,7 +20,7 @@
 //! | `open-requests` | Forwarded commands that a shutdown could not finish. |
 //! | `start-flags` | Nothing. It is never written or read, but the checksums of a backup can list it. |
 //! | `quipu-unfinished` | A backup, a restore or a repair has not finished writing the directory. |
-//! | `fetching` | A new range has not yet caught up with its shared log, so backups count it as missing. |
+//! | `fetching` | A new site has not yet caught up with its shared log, so it keeps loading, and backups count its range as missing. |
 //! | `SHA256SUMS` | The checksums of a backup's files. They apply until a server has created the file `lock`. |
 //! | `unreported-messages` | Other servers may have missed published messages, so the next start reports a loss on all channels. |
 //! | `replicaof` | The site was replicating a Redis when it stopped. |

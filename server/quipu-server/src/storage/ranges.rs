@@ -26,9 +26,6 @@ pub(crate) const ASSIGNED: &str = "assigned";
 /// The empty file in the directory of a range which says that another machine has restored it. It must not start empty.
 pub(crate) const SKIPPED: &str = "skipped";
 
-/// The empty file in the directory of a range which says that its server has not yet fetched all of it.
-pub(crate) const FETCHING: &str = "fetching";
-
 /// The prefix of the directory in which a split prepares the new ranges. Their number follows.
 pub(crate) const SPLIT_PREFIX: &str = "split-to-";
 
@@ -144,20 +141,9 @@ impl DataRoot {
     }
 }
 
-/// Returns true if the directory of a range has the file [`FETCHING`].
+/// Returns true if the directory of a range is [marked as fetching](data_dir::mark_fetching).
 pub(crate) fn is_fetching(directory: &Path) -> bool {
-    directory.join(FETCHING).exists()
-}
-
-/// Creates or removes the file [`FETCHING`] durably.
-pub(crate) fn mark_fetching(directory: &Path, is_fetching: bool) -> io::Result<()> {
-    let files = Directory(directory.to_owned());
-    if is_fetching {
-        fs::File::create(directory.join(FETCHING))?;
-    } else {
-        files.remove(FETCHING)?;
-    }
-    files.sync()
+    data_dir::is_fetching(&Directory(directory.to_owned()))
 }
 
 /// Deletes the directory of a range. It is renamed first, because a start would open a partly deleted one.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quipu_crdt::ReplicaId;
 use quipu_site::data_dir::{
-    Files, HEAD, SkimmedRecord, append_record, file_name, mark_behind, open, read_absences,
+    Files, HEAD, SkimmedRecord, append_record, file_name, is_fetching, mark_behind, mark_fetching, open, read_absences,
     read_record, records, skim_record, write_absences,
 };
 use quipu_site::{
@@ -414,6 +414,14 @@ impl quipu_site::Disk for FileWal {
 
     fn record_absences(&mut self, absences: &Absences) -> io::Result<()> {
         write_absences(&self.directory, absences)
+    }
+
+    fn is_fetching(&self) -> bool {
+        is_fetching(&self.directory)
+    }
+
+    fn end_fetching(&mut self) -> io::Result<()> {
+        mark_fetching(&self.directory, false)
     }
 
     fn mark_behind(&mut self, is_behind: bool) -> io::Result<()> {

@@ -20,11 +20,13 @@
 //! recognizes a restored directory. `verify.rs` checks one, `backup.rs` copies one, and `restore.rs` prepares a copy
 //! for its start. `repair.rs` salvages a corrupt one: `damage.rs` reads past the damage, and
 //! `intact_keys.rs` finds the keys that a damaged snapshot still has in full. `split.rs` divides one among ranges.
+//! `fetching.rs` marks one that is still being filled from a shared log.
 
 mod absences;
 mod backup;
 mod damage;
 mod dir_writer;
+mod fetching;
 mod identity;
 mod intact_keys;
 mod manifest;
@@ -44,6 +46,7 @@ use quipu_store::Rope;
 pub use absences::{read_absences, write_absences};
 pub use backup::{CopyError, CopyStep, backup};
 pub use dir_writer::{DataDirWriter, snapshot_size};
+pub use fetching::{FETCHING, is_fetching, mark_fetching};
 pub use identity::{
     identify, is_behind, is_original, is_restored, mark_behind, mark_if_copied, renumber,
 };

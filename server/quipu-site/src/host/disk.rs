@@ -104,6 +104,19 @@ pub trait Disk: Wal {
     /// An error of the disk. The directory then has the old absences or the new ones.
     fn record_absences(&mut self, absences: &Absences) -> std::io::Result<()>;
 
+    /// Returns true if the directory is [marked as fetching](crate::data_dir::mark_fetching).
+    fn is_fetching(&self) -> bool {
+        false
+    }
+
+    /// Removes that mark.
+    ///
+    /// # Errors
+    /// An error of the disk.
+    fn end_fetching(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+
     /// Creates or removes the directory's [marker file](crate::data_dir::mark_behind).
     ///
     /// # Errors

@@ -21,7 +21,7 @@
 //! - `tick.rs`: the periodic work. `behind.rs`: the marker file of a WAL that lacks changes.
 //! - `space.rs`: the reserve of disk space. `intake.rs`: the messages that a site with a full disk accepts.
 //! - `absences.rs`: the record of the members that are away. `memory.rs`: eviction, and the refusal of commands.
-//! - `settling.rs`: the time after catching up in which nothing is evicted.
+//! - `settling.rs`: the time after catching up in which nothing is evicted. `fetch.rs`: a first load that a kill interrupts.
 //! - `invariants.rs`: the assertions that hold after each step.
 
 mod absences;
@@ -29,6 +29,7 @@ mod backpressure;
 mod barrier;
 mod behind;
 mod disk;
+mod fetch;
 mod intake;
 mod invariants;
 mod memory;
@@ -53,6 +54,7 @@ use absences::AbsenceRecord;
 pub use barrier::Barrier;
 use behind::BehindMark;
 pub use disk::{Disk, DiskSpace, Durability, SpacePlan};
+use fetch::Fetch;
 pub use intake::Intake;
 pub use memory::{Evictor, MemoryStatus, Process};
 pub use replies::Dependency;
@@ -77,6 +79,7 @@ pub struct Host<D, C> {
     resume_reading_at: WalOffset,
     behind_mark: BehindMark,
     absences: AbsenceRecord,
+    fetch: Fetch,
     due_sync: Option<DueSync>,
     space: Space,
     /// `Some` while the site counts as [catching up](Host::is_catching_up).
@@ -127,6 +130,7 @@ impl<D: Disk, C> Host<D, C> {
         Self {
             space: Space::new(site.replica.settings().snapshot_every),
             absences: AbsenceRecord::recover(&mut site, &wal),
+            fetch: Fetch::recover(&mut site, &wal),
             site,
             wal,
             held: Vec::new(),
@@ -190,6 +194,7 @@ impl<D: Disk, C> Host<D, C> {
 
         self.position_held_replies();
         self.write();
+        self.sync_fetched();
         self.actions.push_back(Action::Committed);
         if self.wal.end() != end {
             self.actions.push_back(Action::Progress);
@@ -220,6 +225,7 @@ impl<D: Disk, C> Host<D, C> {
             self.step(Input::Poll, cx);
         }
 
+        self.end_fetch_if_synced();
         self.release_replies();
         self.update_backpressure(cx);
         if self.site.snapshots.is_saving() {

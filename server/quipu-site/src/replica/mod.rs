@@ -166,6 +166,11 @@ impl Replica {
         self.register(store);
     }
 
+    /// Begins the loading state at a start, although the store has a cluster.
+    pub(crate) const fn resume_loading(&mut self) {
+        self.rejection = Some(Rejection::Loading);
+    }
+
     /// Records whether the memory limit is exceeded. Does nothing while the site is loading.
     pub(crate) fn set_full(&mut self, is_full: bool) {
         if !self.is_loading() {

@@ -141,8 +141,10 @@ impl Ranges<'_> {
         let Some(view) = self.view(at) else { return };
         for range in view.shards.keys() {
             self.remove_departed(at, *range, &view);
-            let site = self.range(*range).site(at);
-            let is_current = !site.is_loading() && site.shared_log_confirmed_offset().is_some();
+            let host = self.range(*range).host(at);
+            let is_current = !host.site().is_loading()
+                && host.site().shared_log_confirmed_offset().is_some()
+                && !host.is_fetching();
             self.running(at)
                 .shards
                 .entry(*range)

@@ -1,0 +1,50 @@
+//! Scripted runs about the syncs that replies, frames and new sites wait for.
+
+use quipu_site::Role::Voter;
+use quipu_site::Site;
+
+use crate::cluster::Cluster;
+use crate::profile::{NEVER, Profile};
+use crate::run::ensure;
+use crate::scenarios::{SCRIPTED, play};
+
+#[test]
+fn a_new_site_that_is_killed_while_it_reads_the_shared_log_keeps_loading() {
+    let profile = Profile {
+        uses_shared_log: true,
+        latencies: &[2],
+        snapshots: &[NEVER],
+        ..SCRIPTED
+    };
+    play(&profile, |cluster| {
+        for _ in 0..100 {
+            cluster.call_and_commit(0, "INCR n");
+            cluster.run(10)?;
+        }
+
+        let new = cluster.add_machine(Voter);
+        cluster.start(new);
+        let has_first_frames = |site: &Site| site.cluster() != 0;
+        let has_begun = |cluster: &Cluster| cluster.machines[new].site().is_some_and(has_first_frames);
+        assert!(cluster.run_until(5000, &has_begun)? && cluster.site(new).is_loading());
+        cluster.sync(new);
+        cluster.crash(new, false, None);
+
+        cluster.disconnect(&[new]);
+        cluster.start(new);
+        cluster.run(5000)?;
+        ensure(!cluster.is_readable(new), || {
+            "the site serves an early state of the cluster".to_owned()
+        })?;
+
+        // Once it has loaded, it needs no shared log to start.
+        cluster.recover()?;
+        cluster.run(200)?;
+        cluster.crash(new, true, None);
+        cluster.disconnect(&[new]);
+        cluster.start(new);
+        ensure(!cluster.site(new).is_loading(), || {
+            "the site loads again".to_owned()
+        })
+    });
+}
