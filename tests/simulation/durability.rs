@@ -4,9 +4,11 @@ use quipu_site::Role::Voter;
 use quipu_site::Site;
 
 use crate::cluster::Cluster;
+use crate::failover::USUAL;
 use crate::profile::{NEVER, Profile};
 use crate::run::ensure;
 use crate::scenarios::{SCRIPTED, play};
+use crate::workloads::failover::Work;
 
 #[test]
 fn a_new_site_that_is_killed_while_it_reads_the_shared_log_keeps_loading() {
@@ -46,5 +48,23 @@ fn a_new_site_that_is_killed_while_it_reads_the_shared_log_keeps_loading() {
         ensure(!cluster.site(new).is_loading(), || {
             "the site loads again".to_owned()
         })
+    });
+}
+
+/// None of its commands is a decision by itself.
+#[test]
+fn a_watched_transaction_at_an_interim_home_survives_a_power_cut() {
+    let profile = Profile {
+        roles: &[Voter; 2],
+        modes: &[("", quipu_store::Mode::Decisions)],
+        syncs: &[30],
+        ..USUAL
+    };
+    play(&profile, |cluster| {
+        cluster.disconnect(&[0]);
+        cluster.run_work(0, Work::Watch);
+        assert!(cluster.run_until(1000, &|cluster| !cluster.clients.numbers.is_empty())?);
+        cluster.crash(0, true, Some(1));
+        Ok(())
     });
 }

@@ -148,7 +148,10 @@ impl Connection {
             ..self.context()
         };
         let destination = match self.forwarder.plan(site, &cx, &EXEC, &[b"EXEC"]) {
-            Plan::Local => return Submitted::Local,
+            Plan::Local => {
+                cx.record_if_decision(site);
+                return Submitted::Local;
+            }
             Plan::Wait(_) => return Submitted::MustWait,
             Plan::Forward(destination) => destination,
         };
