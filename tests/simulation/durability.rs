@@ -2,12 +2,13 @@
 
 use quipu_site::Role::Voter;
 use quipu_site::Site;
+use quipu_store::Mode;
 
 use crate::cluster::Cluster;
 use crate::failover::USUAL;
 use crate::profile::{NEVER, Profile};
 use crate::run::ensure;
-use crate::scenarios::{SCRIPTED, play};
+use crate::scenarios::{SCRIPTED, expect, play};
 use crate::workloads::failover::Work;
 
 #[test]
@@ -27,7 +28,8 @@ fn a_new_site_that_is_killed_while_it_reads_the_shared_log_keeps_loading() {
         let new = cluster.add_machine(Voter);
         cluster.start(new);
         let has_first_frames = |site: &Site| site.cluster() != 0;
-        let has_begun = |cluster: &Cluster| cluster.machines[new].site().is_some_and(has_first_frames);
+        let has_begun =
+            |cluster: &Cluster| cluster.machines[new].site().is_some_and(has_first_frames);
         assert!(cluster.run_until(5000, &has_begun)? && cluster.site(new).is_loading());
         cluster.sync(new);
         cluster.crash(new, false, None);
@@ -56,7 +58,7 @@ fn a_new_site_that_is_killed_while_it_reads_the_shared_log_keeps_loading() {
 fn a_watched_transaction_at_an_interim_home_survives_a_power_cut() {
     let profile = Profile {
         roles: &[Voter; 2],
-        modes: &[("", quipu_store::Mode::Decisions)],
+        modes: &[("", Mode::Decisions)],
         syncs: &[30],
         ..USUAL
     };
@@ -66,5 +68,30 @@ fn a_watched_transaction_at_an_interim_home_survives_a_power_cut() {
         assert!(cluster.run_until(1000, &|cluster| !cluster.clients.numbers.is_empty())?);
         cluster.crash(0, true, Some(1));
         Ok(())
+    });
+}
+
+/// If the other sites had `b`, it would reappear before `c`, whose reply has shown the string without it.
+#[test]
+fn a_write_that_a_fixed_home_loses_in_a_kill_reaches_no_other_site() {
+    let profile = Profile {
+        modes: &[("k", Mode::Strong)],
+        ..SCRIPTED
+    };
+    play(&profile, |cluster| {
+        cluster.call_and_commit(0, "APPEND k a");
+        cluster.converge()?;
+        cluster.stall_disk(0)?;
+        cluster.call_and_commit(0, "APPEND k b");
+        cluster.run(200)?;
+
+        cluster.disconnect(&[0]);
+        cluster.crash(0, false, Some(0));
+        cluster.machines[0].stalled_until = 0;
+        cluster.run(5000)?;
+        cluster.call_and_commit(0, "APPEND k c");
+
+        cluster.heal();
+        expect(cluster, &[("GET k", "ac")])
     });
 }

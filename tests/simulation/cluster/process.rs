@@ -73,7 +73,10 @@ impl Cluster {
 
         self.machines[at].started = self.true_time();
         opened.store.set_time(self.clocks(at).wall.0);
-        if !opened.has_cluster() && self.machines[at].is_on_shared_log && self.machines[at].role != Role::Witness {
+        if !opened.has_cluster()
+            && self.machines[at].is_on_shared_log
+            && self.machines[at].role != Role::Witness
+        {
             mark_fetching(&self.machines[at].disk, true).expect("the disk works at a start");
         }
         let mut site = Site::open(opened, self.settings(at), seed);

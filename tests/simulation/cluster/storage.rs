@@ -9,8 +9,8 @@ use std::io;
 use quipu_crdt::ReplicaId;
 use quipu_site::data_dir::{
     DataDirWriter, Files, HEAD, OpenError, PendingSync, WalWriter, append_record, file_name,
-    identify, is_behind, is_restored, is_fetching, mark_behind, mark_fetching, mark_if_copied, open, read_absences, record,
-    records, write_absences,
+    identify, is_behind, is_fetching, is_restored, mark_behind, mark_fetching, mark_if_copied,
+    open, read_absences, record, records, write_absences,
 };
 use quipu_site::{
     Absences, DiskSpace, Durability, Entry, MonotonicTime, Opened, SnapshotStep, SpacePlan, Wal,

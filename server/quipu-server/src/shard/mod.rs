@@ -32,7 +32,7 @@ use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 
 use quipu_crdt::NodeName;
-use quipu_site::{EngineRequest, Host, Outcome, Site, Task, Wal, WalOffset, split_address};
+use quipu_site::{EngineRequest, Host, Outcome, Site, Task, Wal, split_address};
 use quipu_store::{ELECTED, Mode, RESERVED};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Notify, watch};

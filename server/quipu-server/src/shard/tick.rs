@@ -97,7 +97,9 @@ impl Shard {
     /// because backups count it from then on.
     fn is_current(&self) -> bool {
         let site = self.host.site();
-        !site.is_loading() && site.shared_log_confirmed_offset().is_some() && !self.host.is_fetching()
+        !site.is_loading()
+            && site.shared_log_confirmed_offset().is_some()
+            && !self.host.is_fetching()
     }
 
     /// Stores this site's long name if it may write, and passes all long names to the logger. A name is *long* if a

@@ -12,7 +12,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-use quipu_site::data_dir::Files;
+use quipu_site::data_dir::{self, Files};
 use quipu_site::ownership::RangeSet;
 
 use super::files::Directory;

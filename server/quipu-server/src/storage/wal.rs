@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use quipu_crdt::ReplicaId;
 use quipu_site::data_dir::{
-    Files, HEAD, SkimmedRecord, append_record, file_name, is_fetching, mark_behind, mark_fetching, open, read_absences,
-    read_record, records, skim_record, write_absences,
+    Files, HEAD, SkimmedRecord, append_record, file_name, is_fetching, mark_behind, mark_fetching,
+    open, read_absences, read_record, records, skim_record, write_absences,
 };
 use quipu_site::{
     Absences, Disk as _, DiskSpace, Durability, Entry, MonotonicTime, SpacePlan, Wal, WalOffset,

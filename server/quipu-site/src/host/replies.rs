@@ -96,6 +96,7 @@ impl<D: Disk, C> Host<D, C> {
         for frame in self.site.store.pending_frames.take_sealed() {
             self.sealed_bytes += frame.bytes.len();
             self.wal.append(frame, self.last_commit);
+            self.site.replica.record_own_frames(self.wal.end());
             self.actions.push_back(Action::Progress);
         }
         dependency.preceding = self.wal.end();

@@ -1,6 +1,7 @@
 //! Holding back this site's frames until they are durable, where sending them earlier would be unsafe.
 //!
-//! After a crash, a home must know the *results* that it has sent: its replies to the requests of other sites. After a
+//! After a crash, a home must know the *results* that it has sent: its replies to the requests of other sites. The
+//! writes of its own clients count as results too: a lost one would reappear among the later writes of a strong key. After a
 //! power cut, a site must know which units of a bounded counter it has sold or transferred, or it would sell them
 //! again. For the same reason, it must know that it has handed its keys to an elected home.
 //!

@@ -82,6 +82,8 @@ pub(crate) struct Replica {
     buffer: CausalBuffer,
     uses_shared_log: bool,
     is_read_only: bool,
+    /// True if the site was a fixed home at the latest commit.
+    was_home: bool,
     /// True while the site may lack changes that it had once reported as on disk.
     is_restored: bool,
     rejection: Option<Rejection>,
@@ -118,6 +120,7 @@ impl Replica {
             buffer,
             uses_shared_log,
             is_read_only,
+            was_home: store.homes.has_own(),
             is_restored: false,
             rejection: None,
             is_disk_full: false,
@@ -147,15 +150,29 @@ impl Replica {
     /// Appends the store's changes since the last commit to the WAL. If they include a sale, a transfer of units, an
     /// interim decision or a move to the elected home, they are held back from peers until they are synced.
     pub(crate) fn commit(&mut self, store: &mut Store, wal: &mut dyn Wal, now: Now) {
+        let end = wal.end();
         for frame in store.take_frames() {
             wal.append(frame, now.monotonic);
         }
+        self.was_home |= store.homes.has_own();
+        if wal.end() != end {
+            self.record_own_frames(wal.end());
+        }
+        self.was_home = store.homes.has_own();
+
         // Both flags must be reset, so this is `|` and not `||`.
         if store.directories.take_traded() | store.homes.take_handed_to_raft_group() {
             self.holdback.record_escrow(wal.end());
         }
         if store.homes.interim.take_decided() {
             self.holdback.record_interim(wal.end());
+        }
+    }
+
+    /// Records that frames of this site end at a position. Those of a fixed home are held back until they are durable.
+    pub(crate) const fn record_own_frames(&mut self, end: WalOffset) {
+        if self.was_home {
+            self.holdback.record_results(end);
         }
     }
 

@@ -35,7 +35,9 @@ impl Cluster {
             if !is_elected && !cluster.begins_elected {
                 cluster.submit_admin_command(0, "QUIPU.HOME * AUTO");
             }
-            ensure(is_elected || cluster.machines.len() < 3, || "the home is not elected".to_owned())
+            ensure(is_elected || cluster.machines.len() < 3, || {
+                "the home is not elected".to_owned()
+            })
         })?;
         self.run_until_goal(|cluster| {
             check_leader(cluster).and_then(|()| cluster.check_same_version())

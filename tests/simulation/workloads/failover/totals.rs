@@ -42,7 +42,11 @@ pub(super) struct TotalAccess {
 
 impl Totals {
     /// Checks the value in a reply, and records that a client has seen it.
-    pub(super) fn record_reply(&mut self, access: &TotalAccess, reply: &Reply) -> Result<(), String> {
+    pub(super) fn record_reply(
+        &mut self,
+        access: &TotalAccess,
+        reply: &Reply,
+    ) -> Result<(), String> {
         let TotalAccess { key, required } = access;
         let value = match reply {
             Reply::Integer(value) => value.cast_unsigned(),
