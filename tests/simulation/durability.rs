@@ -5,6 +5,7 @@ use quipu_site::Site;
 use quipu_store::Mode;
 
 use crate::cluster::Cluster;
+use crate::defaults::DEFAULTS;
 use crate::failover::USUAL;
 use crate::profile::{NEVER, Profile};
 use crate::run::ensure;
@@ -93,5 +94,36 @@ fn a_write_that_a_fixed_home_loses_in_a_kill_reaches_no_other_site() {
 
         cluster.heal();
         expect(cluster, &[("GET k", "ac")])
+    });
+}
+
+/// The other two voters commit the entries. The site's own disk matters only for what it alone may have.
+#[test]
+fn a_reply_about_strong_keys_waits_only_for_changes_that_a_power_cut_can_undo() {
+    let profile = Profile {
+        modes: &[("", Mode::Strong), ("scripted", Mode::Decisions)],
+        timeouts: &[1000],
+        latencies: &[1],
+        syncs: &[2],
+        ..DEFAULTS
+    };
+    play(&profile, |cluster| {
+        let at = (cluster.leader().expect("there is a leader") + 1) % 3;
+        cluster.run(3000)?;
+        cluster.sync(at);
+        cluster.machines[at].stalled_until = cluster.now + 1000;
+
+        let mut is_answered = |plain_write: Option<&str>, work| {
+            cluster.clients.waits.clear();
+            if let Some(line) = plain_write {
+                cluster.call_and_commit(at, line);
+            }
+            cluster.run_work(at, work);
+            cluster.run(100).map(|()| !cluster.clients.waits.is_empty())
+        };
+        assert!(is_answered(None, Work::Push)? && is_answered(None, Work::Read)?);
+        assert!(!is_answered(None, Work::Script)?, "its key is not strong");
+        assert!(!is_answered(Some("INCR scripted:runs"), Work::Read)?);
+        Ok(())
     });
 }

@@ -28,6 +28,7 @@ struct TestDisk {
     end: WalOffset,
     written: WalOffset,
     synced: WalOffset,
+    syncs_always: bool,
     has_sync_request: bool,
     has_error: bool,
     space: Option<DiskSpace>,
@@ -46,6 +47,10 @@ impl Wal for TestDisk {
         self.written
     }
 
+    fn durable(&self) -> WalOffset {
+        self.durability().offset_in(self)
+    }
+
     fn synced(&self) -> WalOffset {
         self.synced
     }
@@ -61,7 +66,11 @@ impl Wal for TestDisk {
 
 impl Disk for TestDisk {
     fn durability(&self) -> Durability {
-        Durability::Written
+        if self.syncs_always {
+            Durability::Synced
+        } else {
+            Durability::Written
+        }
     }
 
     fn write(&mut self, _: bool) {
@@ -224,6 +233,26 @@ fn only_linearizable_reads_wait_for_the_writes_of_others() {
     assert!(host.must_hold(dependency));
     dependency.end_batch();
     assert!(!host.must_hold(dependency));
+}
+
+#[test]
+fn only_replies_that_can_show_keys_wait_for_a_sync() {
+    let mut host = host();
+    host.wal.syncs_always = true;
+    host.site.store.set_mode(b"", Some(Mode::Strong));
+    let mut dependency = set(&mut host, 1);
+    dependency.end_batch();
+    assert!(!host.must_hold(dependency));
+
+    dependency.record_access();
+    assert!(host.must_hold(dependency));
+    host.hold("alice", dependency);
+    host.commit(IDLE);
+    assert!(host.has_held_replies());
+
+    host.wal.sync_blocking();
+    host.on_disk_progress(IDLE);
+    assert!(!host.has_held_replies());
 }
 
 #[test]
