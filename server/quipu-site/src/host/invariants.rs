@@ -16,8 +16,8 @@ impl<D: Disk, C> Host<D, C> {
             wal.end()
         );
         debug_assert!(
-            held.is_sorted_by_key(|reply| reply.position.unwrap_or(WalOffset::MAX)),
-            "held replies could overtake each other"
+            held.is_sorted_by_key(|reply| reply.position.is_none()),
+            "a held reply would never get a position"
         );
         debug_assert!(
             held.iter().all(|reply| reply.position <= Some(wal.end())),

@@ -108,7 +108,7 @@ pub struct HostContext {
 pub enum Action<C> {
     /// Carry out an effect of the site.
     Effect(Effect),
-    /// Send this client's [held](Host::hold) replies.
+    /// Send this client's [held](Host::hold) replies, unless it is held several times and another release is outstanding.
     Release(C),
     /// Call [`Host::commit`] soon, and then [`Host::save_snapshot_chunk`] until it returns false.
     Commit,
