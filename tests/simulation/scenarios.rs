@@ -467,13 +467,11 @@ fn a_read_replica_compacts_no_bits_that_a_joining_site_may_lack() {
         // The new site is cut off before the shared log has its membership.
         let new = cluster.add_machine(Voter);
         cluster.start(new);
-        while cluster.call(new, "GETBIT b 0") != Reply::Integer(1) {
-            ensure(cluster.now < 60_000, || "the site gets no data".to_owned())?;
-            cluster.run(1)?;
-        }
+        let has_loaded = |cluster: &Cluster| cluster.loaded_sites().contains(&new);
+        assert!(cluster.run_until(60_000, &has_loaded)?);
         cluster.disconnect(&[new]);
         cluster.run(500)?;
-        cluster.crash(new, false, Some(1));
+        assert!(!cluster.site(0).members().contains_key("s4"));
 
         // The frames of all members show that they have each bit, before the next one is set.
         for bit in 1..4 {

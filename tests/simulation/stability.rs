@@ -118,7 +118,7 @@ fn a_copy_that_starts_as_a_new_site_resets_nothing_until_it_has_caught_up() {
     });
 }
 
-/// The only site of a shared log reads its own `DEL` there, after a crash has taken it from the WAL.
+/// The only site of a shared log reads its own `DEL` there, after a power cut has taken it from the WAL.
 #[test]
 fn a_lost_removal_that_returns_from_the_shared_log_removes_what_it_had_seen() {
     let profile = Profile {
@@ -129,12 +129,10 @@ fn a_lost_removal_that_returns_from_the_shared_log_removes_what_it_had_seen() {
     play(&profile, |cluster| {
         cluster.call_and_commit(0, "SETBIT k 0 1");
         cluster.sync(0);
-        cluster.stall_disk(0)?;
         cluster.call_and_commit(0, "DEL k");
-        cluster.run(500)?;
+        cluster.run(20)?;
 
-        cluster.crash(0, false, None);
-        cluster.machines[0].stalled_until = 0;
+        cluster.crash(0, true, None);
         cluster.start(0);
         cluster.call_and_commit(0, "SETBIT k 1 1");
         cluster.run(1000)?;
