@@ -132,7 +132,7 @@ fn zeros_at_the_end_of_the_log_are_an_incomplete_write() {
 #[test]
 #[ignore = "slow: starts many processes"]
 fn a_missing_or_truncated_file_prevents_the_start_and_is_named() {
-    let paris = Site::start("paris", "");
+    let paris = Site::start("paris", "--merge k l");
     paris.client().call("SET k v");
     let mut site = Site::join("tokyo", &paris);
     site.client().expect(&[("SET l v", "+OK")]);

@@ -50,7 +50,8 @@ impl ProxiedPair {
         let [one, two] = proxies
             .each_ref()
             .map(|proxy| format!("127.0.0.1:{}", proxy.port));
-        let paris = Site::start("paris", &format!("--announce {one}"));
+        let options = format!("--announce {one} --consistency decisions --failover no");
+        let paris = Site::start("paris", &options);
         proxies[0].set_target(paris.port);
         let tokyo = Site::start("tokyo", &format!("--announce {two} --peer {one}"));
         proxies[1].set_target(tokyo.port);
@@ -243,8 +244,9 @@ fn the_doctor_reports_a_lost_home_and_unsafe_settings() {
     let mut paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
     tokyo.until_member();
-    wait_for("a healthy cluster", || {
-        (doctor(&paris, "") == (0, Vec::new())).then_some(())
+    wait_for("a healthy cluster that lacks a third voter", || {
+        let (code, findings) = doctor(&paris, "");
+        (code == 0 && findings.len() == 1 && findings[0]["check"] == "failover").then_some(())
     });
 
     tokyo
@@ -268,6 +270,14 @@ fn the_doctor_reports_a_lost_home_and_unsafe_settings() {
 
     let (code, text) = quipu(&paris, "doctor");
     assert!(code == 254 && text.contains("no answer from"), "{text}");
+}
+
+#[test]
+fn the_doctor_has_nothing_to_say_about_one_site_without_settings() {
+    let site = Site::start("paris", "");
+    site.client().expect(&[("INCR n", ":1")]);
+    assert_eq!(doctor(&site, ""), (0, Vec::new()));
+    assert_eq!(site.metric("quipu_election_awaits_voters"), 0);
 }
 
 #[test]
@@ -297,14 +307,14 @@ fn the_user_of_the_manual_can_check_everything_and_change_nothing() {
 
 #[test]
 fn the_doctor_logs_in_and_reports_checks_that_it_has_no_permission_for() {
-    let site = Site::start("paris", "--fsync no");
+    let site = Site::start("paris", "--remember-ids 0");
     site.client()
         .expect(&[("ACL SETUSER guest on >pass +info +quipu.members", "+OK")]);
 
     let (code, findings) = doctor(&site, "--user guest --requirepass pass");
     assert_eq!(
         (code, &findings[0]["check"], &findings[1]["check"]),
-        (1, &"fsync".into(), &"unchecked".into())
+        (1, &"drift".into(), &"unchecked".into())
     );
     assert!(
         findings[1]["details"][0]
@@ -327,13 +337,9 @@ fn a_suggested_command_has_the_login_and_the_tls_flags_but_no_password() {
             format!("{line} --announce 127.0.0.1:{port} {options}").trim_end(),
         )
     };
-    let settings = dir.path().join("quipu.conf");
-    let fixed = fs::read_to_string(&settings).unwrap() + "\nfailover no\n";
-    fs::write(settings, fixed).unwrap();
-
     let peer = format!("--peer 127.0.0.1:{port}");
     let _sites = [
-        start("paris", port, ""),
+        start("paris", port, "--failover no"),
         start("tokyo", free_port(), &peer),
         start("oslo", free_port(), &peer),
     ];

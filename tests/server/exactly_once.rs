@@ -6,13 +6,13 @@ use quipu_testkit::{Client, Proxy, Signal, Site, wait_for};
 
 use crate::{run_quipu_at, run_then_stop};
 
-/// Starts two sites whose link the proxies can cut.
+/// Starts two sites with merging keys, whose link the proxies can cut.
 fn start_proxied_sites() -> ([Site; 2], [Proxy; 2]) {
     let proxies = [Proxy::start(), Proxy::start()];
     let options = proxies
         .each_ref()
         .map(|proxy| format!("--announce 127.0.0.1:{}", proxy.port));
-    let paris = Site::start("paris", &options[0]);
+    let paris = Site::start("paris", &format!("{} --consistency decisions", options[0]));
     proxies[0].set_target(paris.port);
     let tokyo = Site::start(
         "tokyo",

@@ -8,7 +8,7 @@ use quipu_testkit::{Proxy, Run, Site, temp_dir, wait_for};
 
 use crate::http::HttpApi;
 use crate::nats::Nats;
-use crate::shared_log::until_all;
+use crate::shared_log::{expect_in_copy, until_all};
 
 /// Kills each site once it has caught up with the shared log. Then starts a new site, which can get the data only from
 /// the log, and waits until it replies to `command` with `value`.
@@ -18,7 +18,7 @@ fn check_log_alone<const N: usize>(nats: &Nats, sites: [Site; N], command: &str,
             info.contains("shared_log:link=up,lag_bytes=0")
         });
     }
-    until_all(&[&Site::start("new", &nats.option())], command, value);
+    expect_in_copy(&Site::start("new", &nats.option()), command, value);
 }
 
 /// Returns the number of occurrences of `text` in the files of the shared log.

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::nats::{Nats, try_request};
 use crate::nats_setups::{start_nats, start_nats_as};
-use crate::shared_log::until_all;
+use crate::shared_log::{expect_in_copy, until_all};
 
 /// Overwrites one key with about this many megabytes, and counts the writes in `n`.
 fn write_megabytes(site: &Site, megabytes: usize) {
@@ -34,7 +34,7 @@ fn writes_that_wait_for_the_log_exceed_its_limit_several_times_without_an_error(
     sites[0].client().expect(&[("INCR n", ":241")]);
 
     drop(sites);
-    until_all(&[&Site::start("oslo", &nats.option())], "GET n", "\"241\"");
+    expect_in_copy(&Site::start("oslo", &nats.option()), "GET n", "\"241\"");
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn check_small_server(program: &str) {
     until_all(&[&paris], "SET n 0", "+OK");
     write_megabytes(&paris, 4);
     drop(paris);
-    until_all(&[&Site::start("tokyo", &options)], "GET n", "\"80\"");
+    expect_in_copy(&Site::start("tokyo", &options), "GET n", "\"80\"");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use quipu_testkit::{Signal, Site, TempDir, temp_dir, wait_for};
 use crate::nats::Nats;
 use crate::nats_setups::start_nats;
 use crate::secrets::{STEPS, replace, start};
-use crate::shared_log::until_all;
+use crate::shared_log::{expect_in_copy, until_all};
 use crate::{check_concurrently, run_quipu, spawn_server};
 
 const REFUSAL: &str = "does not have the cluster's secret";
@@ -36,8 +36,8 @@ pub(crate) fn store(site: &Site, key: &str) {
 
 /// Starts a new site, and waits until it has two keys.
 fn expect_keys(nats: &Nats, secret: &str, keys: &str) {
-    until_all(
-        &[&start("late", secret, &nats.option())],
+    expect_in_copy(
+        &start("late", secret, &nats.option()),
         &format!("EXISTS {keys}"),
         ":2",
     );

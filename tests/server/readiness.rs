@@ -53,7 +53,7 @@ fn log_out_after_a_backlog(site: &Site) {
 #[test]
 #[ignore = "slow: waits in real time"]
 fn a_restarted_site_is_ready_only_after_it_has_caught_up() {
-    let (paris, mut tokyo, proxy, port) = two_sites("");
+    let (paris, mut tokyo, proxy, port) = two_sites("--consistency decisions");
     tokyo
         .client()
         .expect(&[("SET session in", "+OK"), ("WAIT 1 0", ":1")]);
@@ -128,7 +128,10 @@ fn a_server_is_not_ready_while_the_wal_of_any_range_fails() {
 fn a_restarted_site_is_ready_only_after_it_has_read_the_shared_log() {
     let nats = Nats::start();
     let port = free_port();
-    let mut paris = Site::start("paris", &nats.option());
+    let mut paris = Site::start(
+        "paris",
+        &format!("{} --consistency decisions", nats.option()),
+    );
     paris
         .client()
         .until("SET session in", |reply| reply == "+OK");

@@ -57,7 +57,7 @@ fn field_values(client: &mut Client, subcommand: &str, field: &str) -> Vec<Strin
 #[ignore = "slow: waits in real time"]
 fn clients_are_sent_to_the_home_and_leave_it_when_it_is_lost() {
     // In this mode, subscriptions to other channels end with the home.
-    let mut paris = Site::start("paris", "--consistency strong,cart:=local");
+    let mut paris = Site::start("paris", "--merge cart: --failover no");
     let mut tokyo = Site::join("tokyo", &paris);
     let oslo = Site::join("oslo", &paris);
     for site in [&paris, &tokyo, &oslo] {

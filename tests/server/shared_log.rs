@@ -11,11 +11,19 @@ pub(crate) fn until_all(sites: &[&Site], command: &str, value: &str) {
     }
 }
 
+/// Waits until a site's own copy gives this reply, which needs no home.
+pub(crate) fn expect_in_copy(site: &Site, command: &str, value: &str) {
+    let mut client = site.client();
+    client.expect(&[("READONLY", "+OK")]);
+    client.until(command, |reply| reply == value);
+}
+
 #[test]
 #[ignore = "needs nats-server"]
 fn counts_add_up_although_the_log_and_a_site_are_killed() {
     let mut nats = Nats::start();
-    let mut sites = ["paris", "tokyo", "oslo"].map(|name| Site::start(name, &nats.option()));
+    let mut sites = ["paris", "tokyo", "oslo"]
+        .map(|name| Site::start(name, &format!("{} --merge n", nats.option())));
     for site in &sites {
         site.client()
             .until("INCR n", |reply| reply.starts_with(':'));
@@ -122,7 +130,8 @@ fn a_read_replica_follows_the_log_and_is_not_a_member() {
 #[ignore = "needs nats-server"]
 fn a_read_replica_applies_a_patch_to_a_concurrent_value() {
     let mut nats = Nats::start();
-    let mut sites = ["paris", "tokyo"].map(|name| Site::start(name, &nats.option()));
+    let mut sites =
+        ["paris", "tokyo"].map(|name| Site::start(name, &format!("{} --merge k", nats.option())));
     let long = "x".repeat(2000);
     sites[0]
         .client()
@@ -199,6 +208,10 @@ fn a_new_site_finds_everything_in_the_log_while_no_other_one_runs() {
     paris.client().until("SET k v", |reply| reply == "+OK");
     paris.stop();
     let tokyo = Site::start("tokyo", &nats.option());
+    expect_in_copy(&tokyo, "GET k", "\"v\"");
+
+    // The key is strong, and its home is gone.
+    tokyo.client().expect(&[("QUIPU.FORGET paris", ":1")]);
     until_all(&[&tokyo], "GET k", "\"v\"");
 }
 

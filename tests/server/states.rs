@@ -164,6 +164,10 @@ fn sites_agree_on_a_state_after_two_pages_have_shared_a_writer_id() {
     ];
 
     let [mut paris, mut tokyo] = two_sites();
+    paris.client().expect(&[
+        ("QUIPU.CONSISTENCY cart DECISIONS", "+OK"),
+        ("WAIT 1 0", ":1"),
+    ]);
     tokyo.until_member();
     tokyo.kill();
 

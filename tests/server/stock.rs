@@ -32,7 +32,7 @@ fn sell_out(sites: &[&Site]) -> usize {
 #[test]
 #[ignore = "slow: sustained load"]
 fn each_unit_is_sold_once_and_at_every_site() {
-    let paris = Site::start("paris", "");
+    let paris = Site::start("paris", "--merge tickets");
     let mut tokyo = Site::join("tokyo", &paris);
 
     paris
@@ -85,7 +85,7 @@ fn a_site_that_is_removed_in_order_leaves_its_units_on_sale() {
 #[test]
 #[ignore = "slow: starts many processes"]
 fn lost_units_are_reported_until_they_are_reclaimed_or_written_off() {
-    let paris = Site::start("paris", "");
+    let paris = Site::start("paris", "--merge tickets seats");
     let mut tokyo = Site::join("tokyo", &paris);
     tokyo.client().expect(&[
         ("QUIPU.STOCK ADD tickets 300", ":300"),
@@ -200,7 +200,7 @@ fn replace_by_a_copy(site: &mut Site) {
 #[test]
 #[ignore = "slow: waits in real time"]
 fn a_copy_that_ran_beside_its_original_never_takes_over_its_units() {
-    let mut site = Site::start("paris", "");
+    let mut site = Site::start("paris", "--merge tickets");
     site.client().expect(&[("QUIPU.STOCK ADD tickets 5", ":5")]);
     replace_by_a_copy(&mut site);
 
@@ -246,6 +246,21 @@ fn a_site_has_its_stock_at_once_after_a_kill_and_a_copy_of_its_directory_has_non
     paris
         .client()
         .expect(&[("QUIPU.STOCK TAKE tickets 2", ":0")]);
+}
+
+#[test]
+fn a_strong_stock_is_sold_out_although_another_site_is_away() {
+    let paris = Site::start("paris", "");
+    let mut tokyo = Site::join("tokyo", &paris);
+    tokyo
+        .client()
+        .expect(&[("QUIPU.STOCK ADD tickets 30", ":30")]);
+    assert_eq!(sell_out(&[&paris, &tokyo]), 30);
+
+    tokyo.kill();
+    paris
+        .client()
+        .expect(&[("QUIPU.STOCK TAKE tickets 1", "-SOLDOUT 0 left")]);
 }
 
 #[test]

@@ -43,7 +43,7 @@ fn holder_of(machine: &Machine, key: &str) -> Client {
 fn a_transaction_waits_for_its_token_before_it_runs() {
     let ways = [Proxy::start(), Proxy::start()];
     let [to_paris, to_tokyo] = ways.each_ref().map(|way| format!("127.0.0.1:{}", way.port));
-    let paris = Site::start("paris", &format!("--announce {to_paris}"));
+    let paris = Site::start("paris", &format!("--merge n --announce {to_paris}"));
     ways[0].set_target(paris.port);
     let tokyo = Site::start("tokyo", &format!("--announce {to_tokyo} --peer {to_paris}"));
     ways[1].set_target(tokyo.port);
@@ -113,7 +113,7 @@ fn a_client_reads_its_own_writes_in_a_region_with_other_processes() {
     way.set_target(nats.port);
     let start = |name: &str, log: String| {
         let machine = Machine::start(&format!(
-            "--site {name} --region {name} --ranges 3 --cores 2 {log}"
+            "--site {name} --region {name} --ranges 3 --cores 2 --consistency decisions {log}"
         ));
         for key in KEYS {
             holder_of(&machine, key).until(&format!("SET {key} old"), |reply| reply == "+OK");

@@ -165,7 +165,10 @@ fn each_element_has_one_receiver() {
 #[test]
 fn clients_wait_while_the_home_cannot_be_reached() {
     let proxy = Proxy::start();
-    let paris = Site::start("paris", &format!("--announce 127.0.0.1:{}", proxy.port));
+    let paris = Site::start(
+        "paris",
+        &format!("--merge jobs --announce 127.0.0.1:{}", proxy.port),
+    );
     proxy.set_target(paris.port);
     // Tokyo announces an unusable address, so that paris cannot bypass the proxy.
     let tokyo = Site::start(

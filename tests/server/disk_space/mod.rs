@@ -56,7 +56,7 @@ fn a_site_in_its_reserve_refuses_only_commands_that_add_data_and_says_so() {
 #[test]
 #[ignore = "slow: waits in real time"]
 fn a_leader_in_its_reserve_hands_over_and_keeps_replicating() {
-    let voters = Voters::start_with(["--failover", "", ""]);
+    let voters = Voters::start_with(["", "", ""]);
     let [leader, other, _] = voters.roles().map(|index| &voters.sites[index]);
 
     reserve_whole_disk(leader);

@@ -25,7 +25,7 @@ const WRITES: u64 = 100;
 #[ignore = "slow: starts many processes"]
 fn an_old_cluster_costs_what_a_new_one_does() {
     let restarts = std::env::var("QUIPU_RESTARTS").map_or(RESTARTS, |count| count.parse().unwrap());
-    let mut voters = Voters::start();
+    let mut voters = Voters::start_merging();
     let lines: Vec<_> = (0..KEYS)
         .map(|key| format!("SET user:{key} {key:0200}"))
         .collect();
@@ -66,7 +66,7 @@ fn an_old_cluster_costs_what_a_new_one_does() {
 #[test]
 #[ignore = "slow: starts many processes"]
 fn no_type_grows_with_restarts() {
-    let mut voters = Voters::start();
+    let mut voters = Voters::start_merging();
     let restarts = 3 * NAMES.len();
     for round in 0..restarts {
         let index = round % NAMES.len();

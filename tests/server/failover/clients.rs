@@ -46,7 +46,7 @@ fn sentinel_clients_follow_the_leader() {
 #[ignore = "slow: waits in real time"]
 fn a_site_without_a_leader_names_no_healthy_master_and_takes_local_writes() {
     check_concurrently([0, 1], |survivor| {
-        let mut voters = Voters::start();
+        let mut voters = Voters::start_with(["--merge likes", "", ""]);
         let mut roles = voters.roles();
         roles.swap(0, survivor);
         voters.sites[roles[1]].kill();
@@ -66,7 +66,7 @@ fn a_site_without_a_leader_names_no_healthy_master_and_takes_local_writes() {
 #[test]
 #[ignore = "slow: waits in real time"]
 fn strong_channels_follow_the_leader() {
-    let mut voters = Voters::start_with(["--failover --consistency lock:=strong", "", ""]);
+    let mut voters = Voters::start_with(["--consistency decisions,lock:=strong", "", ""]);
     let [leader, one, other] = voters.roles();
     let mut publisher = voters.sites[other].client();
 
@@ -181,7 +181,7 @@ fn a_long_script_causes_no_election() {
 #[test]
 #[ignore = "slow: waits in real time"]
 fn a_scan_returns_all_keys_although_a_restarted_site_becomes_the_leader() {
-    let mut voters = Voters::start_with(["--failover --consistency strong", "", ""]);
+    let mut voters = Voters::start();
     let [_, next, asking] = voters.roles();
     let mut client = voters.sites[asking].client();
     let writes = (0..400).map(|key| format!("SET key:{key} 1"));

@@ -7,7 +7,7 @@ use super::{Voters, retry_while_loading};
 #[ignore = "slow: large data"]
 fn a_decision_that_copies_a_large_key_neither_evicts_keys_nor_fills_the_memory() {
     for policy in ["allkeys-lru", "noeviction"] {
-        let voters = Voters::start();
+        let voters = Voters::start_merging();
         let leader = &voters.sites[voters.roles()[0]];
         let mut client = leader.client();
         let jobs = format!(" {}", "x".repeat(1000)).repeat(50);

@@ -30,9 +30,14 @@ pub(crate) struct Voters {
 }
 
 impl Voters {
-    /// Bootstraps a cluster with an elected home.
+    /// Bootstraps a cluster without settings.
     fn start() -> Self {
-        Self::start_with(["--failover", "", ""])
+        Self::start_with(["", "", ""])
+    }
+
+    /// Bootstraps a cluster in which all keys merge.
+    fn start_merging() -> Self {
+        Self::start_with(["--consistency decisions", "", ""])
     }
 
     /// Starts the sites with their options, and waits until they have a leader.
@@ -253,7 +258,7 @@ fn clients_get_one_reply_within_three_seconds_when_a_distant_leader_freezes() {
 #[test]
 #[ignore = "slow: waits in real time"]
 fn decisions_survive_the_kill_of_all_sites() {
-    let mut voters = Voters::start_with(["--failover --fsync no", "--fsync no", "--fsync no"]);
+    let mut voters = Voters::start_with(["--fsync no", "--fsync no", "--fsync no"]);
     add_jobs(&voters.sites[0], 3);
 
     let syncs = |voters: &Voters| {
@@ -304,7 +309,7 @@ fn a_deposed_leader_hands_out_nothing_twice() {
 #[test]
 #[ignore = "slow: large data"]
 fn a_large_value_on_a_slow_link_causes_no_election() {
-    let voters = Voters::start();
+    let voters = Voters::start_with(["--merge plain", "", ""]);
     let [leader, other, _] = voters.roles().map(|index| &voters.sites[index]);
     let term = term_at(leader);
 
@@ -354,7 +359,7 @@ fn a_script_that_outlasts_the_election_timeout_causes_no_election() {
 #[test]
 #[ignore = "slow: sustained load"]
 fn election_is_switched_on_and_off_under_load() {
-    let voters = Voters::launch([""; 3]);
+    let voters = Voters::launch(["--failover no", "", ""]);
     let [paris, tokyo, oslo] = &voters.sites;
     add_jobs(oslo, 5000);
 

@@ -91,7 +91,7 @@ fn the_operator_sees_the_leader_the_term_and_the_voters() {
 fn a_clean_stop_hands_the_leadership_over() {
     // With this election timeout, only a handover can finish in time.
     let slow = "--failover-after 60000";
-    let mut voters = Voters::start_with([&format!("--failover {slow}"), slow, slow]);
+    let mut voters = Voters::start_with([slow, slow, slow]);
     add_jobs(&voters.sites[0], 2000);
     let [leader, one, other] = voters.roles();
     let workers = vec![voters.sites[one].client(), voters.sites[other].client()];
@@ -131,7 +131,7 @@ fn a_leader_with_a_full_disk_resigns() {
 #[test]
 #[ignore = "slow: waits in real time"]
 fn without_a_majority_only_plain_commands_work_until_the_home_is_forced() {
-    let mut voters = Voters::start();
+    let mut voters = Voters::start_with(["--merge plain", "", ""]);
     add_jobs(&voters.sites[0], 2);
     voters.sites[2].client().expect(&[("LPOP jobs", "\"0\"")]);
 
@@ -389,9 +389,7 @@ fn a_backup_starts_as_a_new_cluster_with_a_fixed_home() {
 #[test]
 #[ignore = "slow: waits in real time"]
 fn a_cluster_with_a_fixed_home_suggests_the_command_that_enables_failover() {
-    let mut voters = Voters::launch(["", "--failover", "--vote no"]);
-    voters.sites[1]
-        .until_reported("--failover has no effect, because this cluster exists with a fixed home");
+    let mut voters = Voters::launch(["--failover no", "", "--vote no"]);
     voters.sites[0].client().until("INFO replication", |info| {
         info.matches("link=up").count() == 2
     });
@@ -405,16 +403,13 @@ fn a_cluster_with_a_fixed_home_suggests_the_command_that_enables_failover() {
     voters.sites[2].stop();
     voters.sites[2].options = voters.sites[2].options.replace("--vote no", "");
     voters.restart(2);
-    voters.sites[0].until_reported("run `quipu home --auto`");
 
-    // The ignored setting is a warning, and the cure is a note.
-    let (code, report) = run_quipu_at(&voters.sites[0], "doctor");
-    assert!(
-        code == Some(1)
-            && report.contains("warning: --failover has no effect")
-            && report.contains("note: the home is fixed"),
-        "{report}"
-    );
+    wait_for("the note", || {
+        let (code, report) = run_quipu_at(&voters.sites[1], "doctor");
+        let has_note =
+            report.contains("note: the home is fixed") && report.contains("quipu home --auto");
+        (code == Some(0) && has_note).then_some(())
+    });
 }
 
 #[test]
@@ -543,7 +538,7 @@ fn forgetting_a_voter_suspends_failover_only_without_a_replacement() {
 
 #[test]
 fn a_home_without_enough_voters_syncs_each_kind_of_decision() {
-    let site = Site::start("paris", "--failover --fsync no");
+    let site = Site::start("paris", "--fsync no");
     let mut client = site.client();
     client.until("QUIPU.CONSISTENCY ids: STRONG", |reply| reply == "+OK");
 

@@ -26,7 +26,7 @@ fn sites_that_share_a_log_elect_and_those_without_a_disk_do_not_vote() {
         site
     };
 
-    let mut paris = start("paris", "--failover");
+    let mut paris = start("paris", "");
     let [cairo, replica] = [start("cairo", "--fsync log"), start("lima", "--read-only")];
     let [tokyo, _oslo] = ["tokyo", "oslo"].map(|name| start(name, ""));
     until_spare_voters(&cairo, 1);
@@ -53,7 +53,7 @@ fn sites_that_share_a_log_elect_and_those_without_a_disk_do_not_vote() {
 fn a_long_script_causes_no_election_over_nats() {
     let nats = Nats::start();
     let sites = ["paris", "tokyo", "oslo"].map(|name| {
-        let site = Site::start(name, &format!("{} --failover", nats.option()));
+        let site = Site::start(name, &nats.option());
         site.client()
             .until("EXISTS k", |reply| reply.starts_with(':'));
         site
@@ -130,10 +130,7 @@ fn each_range_elects_and_one_witness_serves_all() {
 fn the_former_holder_of_a_range_is_not_listed_as_a_peer() {
     let nats = Nats::start();
     let start = |name, hold| {
-        let site = Site::start(
-            name,
-            &format!("{} --ranges 2 --failover --hold {hold}", nats.option()),
-        );
+        let site = Site::start(name, &format!("{} --ranges 2 --hold {hold}", nats.option()));
         site.client().until("CLUSTER SLOTS", |reply| {
             reply.contains(&format!(":{}", site.port))
         });
@@ -158,7 +155,7 @@ fn the_former_holder_of_a_range_is_not_listed_as_a_peer() {
 fn measure_master_failover() -> Duration {
     let nats = Nats::start();
     let mut sites = ["ann", "bob", "cem"].map(|name| {
-        let site = Site::start(name, &format!("{} --ranges 3 --failover", nats.option()));
+        let site = Site::start(name, &format!("{} --ranges 3", nats.option()));
         site.client().until("CLUSTER SLOTS", |reply| {
             reply.matches(&format!(":{}", site.port)).count() == 3
         });

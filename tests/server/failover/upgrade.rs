@@ -26,6 +26,21 @@ fn a_directory_of_format_5_opens_and_elects() {
     let mut tokyo = Site::start_in(dir, "tokyo", "");
     quipu(&tokyo, "forget paris");
     let others = ["lima", "rome"].map(|name| Site::join(name, &tokyo));
+
+    // The cluster keeps its mode and its fixed home, until the doctor's commands change them.
+    assert!(
+        tokyo
+            .client()
+            .call("QUIPU.CONSISTENCY")
+            .starts_with(r#"*[*["*" "decisions"]"#)
+    );
+    wait_for("both commands", || {
+        let report = run_quipu_at(&tokyo, "doctor").1;
+        let has = |command| report.contains(command);
+        (has("quipu home --auto") && has("quipu home --mode strong")).then_some(())
+    });
+    quipu(&tokyo, "home --mode strong");
+    assert_eq!(tokyo.info("mode_inherited"), 0);
     elect(&tokyo);
     until_spare_voters(&others[0], 1);
 
@@ -41,7 +56,7 @@ fn a_directory_of_format_5_opens_and_elects() {
 #[ignore = "slow: waits in real time"]
 fn sites_of_the_previous_release_link_until_the_home_is_elected() {
     let previous = previous();
-    let mut paris = Site::start_as(&previous, NAMES[0], "");
+    let mut paris = Site::start_as(&previous, NAMES[0], "--failover no");
     let peer = format!("--peer 127.0.0.1:{}", paris.port);
     let mut others = [NAMES[1], NAMES[2]].map(|name| Site::start(name, &peer));
     add_jobs(&others[0], 3);

@@ -9,7 +9,7 @@ use crate::settings::startup_error;
 use crate::status::status;
 
 fn start_with_witness() -> Voters {
-    Voters::start_with(["--failover", "", "--witness"])
+    Voters::start_with(["", "", "--witness"])
 }
 
 #[test]

@@ -35,11 +35,21 @@ fn a_move_survives_changed_flags_a_lost_disk_and_a_replaced_machine() {
         check(&bob);
     }
 
-    for name in ["bob", "cem"] {
-        drop(bob);
-        bob = Machine::holding(&nats, name, "1");
-        check(&bob);
-    }
+    drop(bob);
+    let bob = Machine::holding(&nats, "bob", "1");
+    check(&bob);
+
+    // Under another name, the machine cannot know that the home is gone for good.
+    drop(bob);
+    let cem = Machine::holding(&nats, "cem", "1");
+    until_caught_up(&cem, "1,2");
+    expect_exit(
+        &cem,
+        &format!("home cem --force --server 127.0.0.1:{}", cem.port),
+        0,
+        "",
+    );
+    check(&cem);
 }
 
 #[test]
@@ -47,7 +57,10 @@ fn a_move_survives_changed_flags_a_lost_disk_and_a_replaced_machine() {
 fn stocks_and_homes_go_to_the_target_of_a_drain_and_stay_in_the_region_at_a_stop() {
     let nats = Nats::start();
     let [ann, mut bob, cem, _zoe] = ["ann", "bob", "cem", "zoe --region asia"].map(|site| {
-        let machine = Machine::start(&format!("--ranges 1 --site {site} {}", nats.option()));
+        let machine = Machine::start(&format!(
+            "--failover no --merge seats --ranges 1 --site {site} {}",
+            nats.option()
+        ));
         until_caught_up(&machine, "0");
         machine
     });

@@ -245,7 +245,8 @@ fn one_server_grows_to_four_machines_without_losing_a_count() {
     // No range has the three holders that failover needs.
     wait_for("a cluster without any other problem", || {
         let report = run_quipu(&machines[0].1.dir, &doctor).1;
-        (report.contains("failover has not begun") && report.contains("\n1 warning,")).then_some(())
+        (report.contains("failover has not begun") && report.contains("\n0 warnings,"))
+            .then_some(())
     });
 
     let mut subscriber = machines[1].1.client(0);

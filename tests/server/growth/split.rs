@@ -116,7 +116,7 @@ fn a_split_continues_from_each_state_that_a_kill_can_leave() {
 #[ignore = "needs nats-server"]
 fn a_split_corrects_a_transaction_that_two_sites_have_run() {
     let nats = Nats::start();
-    let mut ann = Machine::start("--site ann");
+    let mut ann = Machine::start("--site ann --consistency decisions");
     let mut bob = Machine::start(&format!("--site bob --peer 127.0.0.1:{}", ann.port));
     Ledger::open(ann.port).check(bob.port);
 
@@ -149,7 +149,7 @@ fn a_split_corrects_a_transaction_that_two_sites_have_run() {
 
 /// Starts two linked sites, and stops them so that bob lacks a round, and a value that exceeds a message of NATS.
 fn unequal_sites() -> ([Machine; 2], Ledger) {
-    let mut ann = Machine::start("--site ann");
+    let mut ann = Machine::start("--site ann --consistency decisions");
     let mut bob = Machine::start(&format!("--site bob --peer 127.0.0.1:{}", ann.port));
     let mut ledger = Ledger::open(ann.port);
     ledger.check(bob.port);

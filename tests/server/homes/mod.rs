@@ -173,7 +173,7 @@ fn read_plus_one(client: &mut Client, key: &str) -> u32 {
 #[test]
 #[ignore = "slow: waits in real time"]
 fn scripts_and_watched_keys_are_decided_at_the_home() {
-    let paris = Site::start("paris", "");
+    let paris = Site::start("paris", "--consistency decisions");
     let tokyo = Site::join("tokyo", &paris);
     let release = RELEASE.replace('\n', " ");
     let mut listener = tokyo.client();
@@ -254,7 +254,7 @@ fn scripts_and_watched_keys_are_decided_at_the_home() {
 #[test]
 #[ignore = "slow: waits in real time"]
 fn a_home_moves_by_a_command_by_a_stop_and_by_force() {
-    let mut paris = Site::start("paris", "");
+    let mut paris = Site::start("paris", "--consistency decisions");
     let mut tokyo = Site::join("tokyo", &paris);
     let until_home_is = |site: &Site, name: &str| {
         site.client().until("QUIPU.HOME", |homes| {

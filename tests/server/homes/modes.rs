@@ -22,6 +22,23 @@ fn mode_and_home(site: &Site, prefix: &str) -> String {
 }
 
 #[test]
+fn keys_are_strong_unless_their_prefix_merges() {
+    let paris = Site::start("paris", "--merge likes: cart:");
+    assert_eq!(
+        ["*", "likes:", "cart:"].map(|prefix| mode_and_home(&paris, prefix)),
+        ["strong paris", "decisions paris", "decisions paris"]
+    );
+
+    for mode in ["decisions", "remove"] {
+        assert_eq!(
+            run_home_command(&paris, &format!("--mode {mode}")).0,
+            Some(0)
+        );
+    }
+    assert_eq!(mode_and_home(&paris, "*"), "strong paris");
+}
+
+#[test]
 #[ignore = "slow: waits in real time"]
 fn strong_sites_behave_as_one_redis_except_for_local_prefixes() {
     let far = DistantPair::start("--consistency strong,cart:=local");
@@ -82,7 +99,7 @@ fn a_client_that_caches_a_strong_key_learns_of_its_next_change() {
 #[test]
 #[ignore = "slow: large data"]
 fn modes_follow_the_home_and_outlast_restarts_and_snapshots() {
-    let mut paris = Site::start("paris", "");
+    let mut paris = Site::start("paris", "--consistency decisions");
     assert_eq!(mode_and_home(&paris, "*"), "decisions paris");
     assert_eq!(
         mode_and_home(&paris, "celery-taskset-meta-"),

@@ -54,7 +54,7 @@ fn restore_backup(site: &Site) {
 ///
 /// A restart changes the port of paris, so that tokyo cannot dial it. From then on, the proxy is their only link.
 fn start_proxied_sites(options: &str) -> (Site, Site, Proxy) {
-    let paris = Site::start("paris", "");
+    let paris = Site::start("paris", "--consistency decisions");
     let proxy = Proxy::start();
     let options = format!(
         "--peer 127.0.0.1:{} --announce 127.0.0.1:{} {options}",

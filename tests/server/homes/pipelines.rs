@@ -165,7 +165,7 @@ fn the_commands_of_a_disconnected_client_still_run_but_pop_no_element() {
 
 #[test]
 fn local_commands_of_a_pipeline_still_run_while_the_home_is_unreachable() {
-    let far = DistantPair::start("");
+    let far = DistantPair::start("--merge n");
     far.proxies.iter().for_each(Proxy::cut);
     far.tokyo
         .client()
@@ -180,7 +180,7 @@ fn local_commands_of_a_pipeline_still_run_while_the_home_is_unreachable() {
 #[test]
 #[ignore = "slow: large data"]
 fn large_strings_are_read_locally_or_in_batches_of_their_own() {
-    let far = DistantPair::start("--consistency big=strong");
+    let far = DistantPair::start("--merge local");
     let mut paris = far.paris.client();
     paris.expect(&[
         ("SETRANGE big 99999 x", ":100000"),

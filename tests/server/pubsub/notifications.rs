@@ -44,7 +44,7 @@ const ALL_EVENTS: &str = "notify-keyspace-events EA";
 #[test]
 #[ignore = "slow: waits in real time"]
 fn forwarded_commands_raise_events_once_at_the_home_and_at_their_client() {
-    let cluster = Cluster::<3>::start("");
+    let cluster = Cluster::<3>::start("--consistency decisions --failover no");
     let mut subscribers = subscribe_to_events(&cluster, [ALL_EVENTS; 3]);
     let [mut paris, mut tokyo, _] = cluster.clients();
 
@@ -76,7 +76,7 @@ fn forwarded_commands_raise_events_once_at_the_home_and_at_their_client() {
 #[test]
 #[ignore = "slow: waits in real time"]
 fn strong_keys_raise_events_at_all_sites_and_a_setting_includes_the_other_keys() {
-    let cluster = Cluster::<3>::start("--consistency order:=strong");
+    let cluster = Cluster::<3>::start("--consistency decisions,order:=strong --failover no");
     let all = format!("{ALL_EVENTS} notify-remote-writes yes");
     let mut subscribers =
         subscribe_to_events(&cluster, ["notify-keyspace-events Ex", ALL_EVENTS, &all]);
@@ -98,7 +98,7 @@ fn strong_keys_raise_events_at_all_sites_and_a_setting_includes_the_other_keys()
 
 #[test]
 fn the_events_of_a_partition_arrive_once_when_it_ends() {
-    let cluster = Cluster::<2>::start("--notify-remote-writes yes");
+    let cluster = Cluster::<2>::start("--consistency decisions --notify-remote-writes yes");
     let mut subscribers = subscribe_to_events(&cluster, [ALL_EVENTS; 2]);
     let [mut paris, _] = cluster.clients();
     cluster.proxies.iter().for_each(Proxy::cut);

@@ -5,7 +5,7 @@ use quipu_testkit::{Client, Proxy, Site};
 
 use super::{Cluster, message, send_all};
 
-const STRONG: &str = "--consistency lock:=strong";
+const STRONG: &str = "--consistency decisions,lock:=strong";
 
 #[test]
 #[ignore = "slow: waits in real time"]
@@ -118,8 +118,8 @@ fn all_subscribers_see_one_order_and_all_sites_one_count() {
 
 #[test]
 #[ignore = "slow: waits in real time"]
-fn at_least_one_of_two_concurrent_subscribers_counts_both_in_the_default_mode() {
-    let cluster = Cluster::<3>::start("");
+fn at_least_one_of_two_concurrent_subscribers_counts_both_in_the_mode_decisions() {
+    let cluster = Cluster::<3>::start("--consistency decisions --failover no");
     for (channel, sites) in [("near", [0, 1]), ("far", [1, 2])] {
         let mut subscribers = sites.map(|index| cluster.sites[index].client());
         let mut counters = sites.map(|index| cluster.sites[index].client());
@@ -154,4 +154,11 @@ fn a_sharded_server_reports_that_its_strong_channels_are_ordinary() {
     client.call("SUBSCRIBE lock:1");
     site.until_reported("the channel `lock:1` has the mode strong");
     assert_eq!(site.metric("quipu_pubsub_weakened_total"), 2);
+}
+
+#[test]
+fn a_sharded_server_without_settings_reports_no_channel() {
+    let site = Site::start("paris", "--ranges 2");
+    site.client().expect(&[("PUBLISH news x", ":0")]);
+    assert_eq!(site.info("pubsub_weakened"), 0);
 }

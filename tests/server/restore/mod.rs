@@ -16,7 +16,7 @@ use crate::repair::members;
 
 /// Starts paris and tokyo with the key `k`, and backs paris up into `saved`.
 fn backed_up_pair() -> (Site, Site) {
-    let paris = Site::start("paris", "");
+    let paris = Site::start("paris", "--consistency decisions");
     paris.client().expect(&[("SET k old", "+OK")]);
     let tokyo = Site::join("tokyo", &paris);
     tokyo.until_member();

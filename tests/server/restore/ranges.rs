@@ -193,7 +193,7 @@ fn a_range_counts_as_missing_until_its_server_has_fetched_all_of_it() {
 #[test]
 #[ignore = "slow: starts many processes"]
 fn a_restore_that_has_changed_only_some_ranges_can_be_repeated() {
-    let mut machine = Machine::start("--site paris --ranges 3");
+    let mut machine = Machine::start("--site paris --ranges 3 --consistency decisions");
     for key in KEYS {
         assert_eq!(cluster_call(machine.port, &format!("INCRBY {key} 7")), ":7");
     }

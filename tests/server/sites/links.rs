@@ -142,7 +142,7 @@ fn publishers_wait_for_a_slow_link_while_writes_and_requests_pass() {
 
 #[test]
 fn subscribers_that_can_have_missed_a_message_are_disconnected() {
-    let pair = Pair::start("");
+    let pair = Pair::start("--consistency decisions");
     let [mut served, missing, mut idle] =
         ["served", "missing", "idle"].map(|name| pair.subscribe(name));
     let mut paris = pair.paris.client();
@@ -167,7 +167,7 @@ fn subscribers_that_can_have_missed_a_message_are_disconnected() {
 #[ignore = "slow: waits in real time"]
 fn a_loss_is_reported_after_the_publishing_site_has_restarted() {
     for ending in ["crash", "stop", "stop before the message", "new directory"] {
-        let mut pair = Pair::start("--consistency lock:=strong");
+        let mut pair = Pair::start("--consistency decisions,lock:=strong");
         pair.tokyo.client().expect(&[("QUIPU.HOME * tokyo", "+OK")]);
         let [subscriber, mut holder] = ["news", "lock:1"].map(|name| pair.subscribe(name));
 
@@ -203,7 +203,7 @@ fn a_loss_is_reported_after_the_publishing_site_has_restarted() {
 
 #[test]
 fn a_restart_without_a_loss_disconnects_nobody() {
-    let mut pair = Pair::start("");
+    let mut pair = Pair::start("--consistency decisions");
     let mut subscriber = pair.subscribe("news");
     // The site has published nothing before the crash, and has delivered everything before the stop.
     for crashes in [true, false] {
@@ -241,7 +241,7 @@ fn a_clean_stop_delivers_its_messages_and_disconnects_nobody() {
 #[test]
 #[ignore = "slow: large data"]
 fn a_large_value_crosses_a_link_that_keeps_breaking() {
-    let pair = Pair::start("");
+    let pair = Pair::start("--consistency decisions");
     pair.limit_bandwidth(1_000_000);
     let mut paris = pair.paris.client();
     paris.send(&encode_command(&["SET", "large", &"x".repeat(1_500_000)]));

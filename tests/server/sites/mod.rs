@@ -28,7 +28,7 @@ fn start_behind_proxy(name: &str, options: &str) -> (Site, Proxy) {
 
 #[test]
 fn three_sites_count_exactly_through_a_partition_and_a_kill() {
-    let paris = start_behind_proxy("paris", "");
+    let paris = start_behind_proxy("paris", "--merge likes");
     let join = format!("--peer 127.0.0.1:{}", paris.1.port);
     let tokyo = start_behind_proxy("tokyo", &join);
     let oslo = start_behind_proxy("oslo", &join);
@@ -115,7 +115,7 @@ fn wait_counts_the_sites_that_have_what_the_client_wrote() {
 
 #[test]
 fn waitaof_makes_sites_sync_what_the_client_wrote() {
-    let paris = Site::start("paris", "--fsync no");
+    let paris = Site::start("paris", "--fsync no --merge k");
     let mut tokyo = Site::start(
         "tokyo",
         &format!("--fsync no --peer 127.0.0.1:{}", paris.port),
@@ -396,7 +396,7 @@ fn a_site_that_cannot_join_says_why() {
 #[test]
 #[ignore = "slow: large data"]
 fn a_forgotten_site_that_returns_gets_a_snapshot_and_keeps_its_writes() {
-    let mut paris = Site::start("paris", "");
+    let mut paris = Site::start("paris", "--consistency decisions");
     let mut tokyo = Site::join("tokyo", &paris);
     tokyo.client().expect(&[("INCR n", ":1")]);
     paris.client().until("GET n", |reply| reply == "\"1\"");

@@ -31,7 +31,11 @@ fn upgrade(nats: Option<&Nats>) {
     let previous = previous();
     let previous = previous.as_os_str();
     let log = nats.map(Nats::option);
-    let paris = Site::start_as(previous, "paris", log.as_deref().unwrap_or_default());
+    let first = format!(
+        "--consistency decisions --failover no {}",
+        log.as_deref().unwrap_or_default()
+    );
+    let paris = Site::start_as(previous, "paris", &first);
     paris.client().until("INCRBY k 1", |reply| reply == ":1");
 
     let options = log.unwrap_or_else(|| format!("--peer 127.0.0.1:{}", paris.port));

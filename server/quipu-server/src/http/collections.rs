@@ -17,12 +17,15 @@ use serde_json::{Value, json};
 use super::json::{Reply, Text};
 use super::merge_patch::{JsonObject, diff};
 use super::problem::Problem;
-use super::values::{KeyReplies, pairs, read_command};
+use super::values::{KeyReplies, pairs};
 use crate::net::resp::encode;
 
 /// The limits on the members that a reader selects in one collection: their number, and their total length.
 const MAX_MEMBERS: usize = 1000;
 const MAX_MEMBER_BYTES: usize = 64_000;
+
+/// The number of entries that a view lists. It is more than tokens can add within the default `http-max-key-size`.
+const MAX_LISTED: &[u8] = b"20000";
 
 /// The memory of one reader up to which its views are kept, in bytes. A view that is not kept is sent whole each time.
 const MAX_MEMORY: usize = 8 << 20;
@@ -34,7 +37,7 @@ const ENTRY_OVERHEAD: usize = 96;
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Selection {
-    /// True for all entries, or about 1000 of a larger collection.
+    /// True for all entries, or about 20,000 of a larger collection.
     #[serde(default)]
     entries: bool,
     /// Up to 1000 members of a set or fields of a hash, which need not exist.
@@ -122,15 +125,15 @@ impl Selection {
     /// Returns the commands that read the size, the entries and the members of a key. Other types than sets and
     /// hashes need none.
     pub(super) fn commands(&self, r#type: &[u8], key: &[u8]) -> Vec<Vec<u8>> {
-        let (count, look_up) = match r#type {
-            b"set" => ("SCARD", "SMISMEMBER"),
-            b"hash" => ("HLEN", "HMGET"),
+        let (count, list, look_up) = match r#type {
+            b"set" => ("SCARD", "SSCAN", "SMISMEMBER"),
+            b"hash" => ("HLEN", "HSCAN", "HMGET"),
             _ => return Vec::new(),
         };
 
         let mut commands = vec![encode(&[count.as_bytes(), key])];
         if self.entries {
-            commands.extend(read_command(r#type, key));
+            commands.push(encode(&[list.as_bytes(), key, b"0", b"COUNT", MAX_LISTED]));
         }
         if !self.members.is_empty() {
             let mut args = vec![look_up.as_bytes(), key];

@@ -264,7 +264,10 @@ impl Watcher {
         self.track(caller);
         self.send(caller, &mut messages).await;
 
-        caller.session.client().buffers.set(Buffer::Collections, 0);
+        // The reader can leave between a read and its event.
+        let buffers = &caller.session.client().buffers;
+        buffers.set(Buffer::Output, 0);
+        buffers.set(Buffer::Collections, 0);
         caller.session.replace_messages(messages);
         caller.session.reset(&mut caller.server.borrow_mut());
     }

@@ -9,7 +9,7 @@ use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::{
     Hello, Input, Placement, Publication, SWITCH_MASTER, Site, TopicKind, Wal, WalOffset,
 };
-use quipu_store::{ELECTED, Version};
+use quipu_store::{ELECTED, Mode, Version};
 use serde_bytes::Bytes;
 use tokio::sync::Notify;
 
@@ -66,13 +66,17 @@ impl Shard {
     }
 
     /// Counts the use of a strong channel that this server can only treat as an ordinary one, and logs the first use.
+    /// If all keys are strong, nobody has chosen that mode for the channel, and it behaves as in Redis Cluster.
     pub(crate) fn report_weakened_channel(
         &self,
         global: &mut Global,
         kind: TopicKind,
         name: &[u8],
     ) {
-        if self.host.site().ignores_strong_mode(kind, name) && global.broker.count_weakened() {
+        let site = self.host.site();
+        let is_weakened =
+            site.ignores_strong_mode(kind, name) && site.home_map().mode_of(b"") != Mode::Strong;
+        if is_weakened && global.broker.count_weakened() {
             let name = name[..name.len().min(MAX_NAME)].escape_ascii();
             self.logger.warn(format!(
                 "the channel `{name}` has the mode strong, but shards and read replicas treat all channels as \

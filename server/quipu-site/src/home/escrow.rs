@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::NodeName;
-use quipu_store::{SaleError, Store, Version, give_stock, stock_of};
+use quipu_store::{Mode, SaleError, Stock, Store, Version, give_stock, stock_of};
 use serde_bytes::Bytes;
 
 use crate::protocol::{Message, MonotonicTime, Task};
@@ -114,7 +114,7 @@ impl Escrow {
             return Verdict::default();
         };
 
-        let stock = stock_of(cx.store, name);
+        let stock = possible_shares(cx.store, name);
         let mut verdict = Verdict::default();
         let mut wanted: i64 = 0;
         for &(ticket, units) in &buyers.all {
@@ -271,10 +271,7 @@ pub(super) fn check_elected(
     draft: &Store,
     source: &Store,
 ) -> Verdict {
-    let mut stock = stock_of(draft, name);
-    // Units of a strong stock are added only here, so an absent site cannot have more than is known.
-    stock.others.retain(|_, units| *units > 0);
-
+    let stock = possible_shares(draft, name);
     let refuse = |&(ticket, units): &(u64, i64)| {
         let sale = stock.check_sale(units, |site| peers.is_reachable(site, source));
         Some((ticket, sale.err()?.to_string()))
@@ -293,7 +290,19 @@ pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Optio
     }
 
     let name = store.database(task.database).ok()?.name_of(&task.key);
-    stock_of(store, &name).check_sale(units, |_| false).err()
+    possible_shares(store, &name)
+        .check_sale(units, |_| false)
+        .err()
+}
+
+/// Returns a stock with the sites that can have units. Those of a strong stock are added only at its home, so no other
+/// site has more than is known.
+fn possible_shares(store: &Store, name: &[u8]) -> Stock {
+    let mut stock = stock_of(store, name);
+    if store.homes.mode_of(name) == Mode::Strong {
+        stock.others.retain(|_, units| *units > 0);
+    }
+    stock
 }
 
 #[cfg(test)]
