@@ -50,8 +50,12 @@ impl ProxiedPair {
         let [one, two] = proxies
             .each_ref()
             .map(|proxy| format!("127.0.0.1:{}", proxy.port));
-        let options = format!("--announce {one} --consistency decisions --failover no");
+        let options = format!("--announce {one} --failover no");
         let paris = Site::start("paris", &options);
+        // The setting `consistency` would make each later change of a mode a drift.
+        paris
+            .client()
+            .expect(&[("QUIPU.CONSISTENCY * DECISIONS", "+OK")]);
         proxies[0].set_target(paris.port);
         let tokyo = Site::start("tokyo", &format!("--announce {two} --peer {one}"));
         proxies[1].set_target(tokyo.port);
@@ -366,7 +370,6 @@ fn a_suggested_command_has_the_login_and_the_tls_flags_but_no_password() {
         ),
     ] {
         let login = login.replace("PORT", &port.to_string());
-        // Until paris has both of its links, the suggestion may name another site.
         let suggestion = format!("quipu {}\n", fix(server));
         let report = wait_for(&suggestion, || {
             let report = printed(&run(&format!("doctor --cacert ca.crt --server {login}")));

@@ -232,7 +232,7 @@ fn promotion_reports_a_missing_permission() {
 #[test]
 #[ignore = "slow: large data"]
 fn deletions_are_reported_only_if_another_site_can_evict() {
-    let paris = Site::start("paris", "");
+    let paris = Site::start("paris", "--merge k");
     let tokyo = Site::join("tokyo", &paris);
     let warning = "+OK, but left out: 1 (another site has evicted or deleted keys)";
     for (policy, peers, reply) in [("noeviction", 0, "+OK"), ("allkeys-lru", 1, warning)] {

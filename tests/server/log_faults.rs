@@ -56,7 +56,10 @@ fn a_message_whose_acknowledgement_is_lost_is_stored_once() {
     let proxy = Proxy::start();
     proxy.set_target(nats.port);
     let sites = [
-        Site::start("paris", &Nats::option_at(proxy.port)),
+        Site::start(
+            "paris",
+            &format!("--merge l {}", Nats::option_at(proxy.port)),
+        ),
         Site::start("tokyo", &nats.option()),
     ];
     until_all(&sites.each_ref(), "EXISTS k", ":0");

@@ -237,7 +237,11 @@ fn record_ranges(set: &Path) {
 /// Records the files of NATS, with a snapshot and the messages after it.
 fn record_shared_log(set: &Path) {
     let mut nats = Nats::start();
-    let mut paris = Site::start("paris", ANNOUNCE_NOTHING);
+    // A site that later reads this log is alone, so no key may need the home.
+    let mut paris = Site::start(
+        "paris",
+        &format!("{ANNOUNCE_NOTHING} --consistency decisions"),
+    );
     // Messages cannot carry this FLUSHALL, so the site starts the shared log with a snapshot.
     paris
         .client()

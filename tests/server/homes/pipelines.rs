@@ -180,7 +180,7 @@ fn local_commands_of_a_pipeline_still_run_while_the_home_is_unreachable() {
 #[test]
 #[ignore = "slow: large data"]
 fn large_strings_are_read_locally_or_in_batches_of_their_own() {
-    let far = DistantPair::start("--merge local");
+    let far = DistantPair::start("--consistency local=decisions");
     let mut paris = far.paris.client();
     paris.expect(&[
         ("SETRANGE big 99999 x", ":100000"),

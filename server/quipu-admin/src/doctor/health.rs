@@ -151,24 +151,22 @@ fn listed_problems<'a>(
 
 /// Reports a cluster whose keys all merge, although nobody has chosen that.
 fn inherited_mode(survey: &Survey) -> Option<Finding> {
-    let mut sites = survey.sites.iter();
-    let site = sites.find(|site| site.info.mode_inherited == Some(true))?;
+    survey.names_where(|site| site.info.mode_inherited == Some(true))?;
     let summary = "keys merge, because the cluster is older than the default `strong`".to_owned();
     let detail = "To keep that for all keys, set `consistency decisions`. Otherwise list the prefixes that must accept \
                   writes in a partition in the setting `merge`, restart one site at a time, and make the rest strong:";
     let mut finding = Finding::new(Note, "mode", summary, detail);
-    finding.command = Some(survey.command("home --mode strong", &site.address));
+    finding.command = Some(survey.command("home --mode strong", &survey.sites.first()?.address));
     Some(finding)
 }
 
 /// Reports a fixed home in a cluster that has enough sites to elect one.
 fn fixed_home(survey: &Survey) -> Option<Finding> {
-    let mut sites = survey.sites.iter();
-    let site = sites.find(|site| site.info.home_electable == Some(true))?;
+    survey.names_where(|site| site.info.home_electable == Some(true))?;
     let detail = "If it crashes, its commands fail until it restarts or an operator moves it. To keep it fixed, set \
                   `failover no`. Otherwise let the sites elect it:";
     let mut finding = Finding::new(Note, "failover", "the home is fixed".to_owned(), detail);
-    finding.command = Some(survey.command("home --auto", &site.address));
+    finding.command = Some(survey.command("home --auto", &survey.sites.first()?.address));
     Some(finding)
 }
 
