@@ -1,4 +1,4 @@
-// Makes the defaults of a page's documents yield to what the server has, and tells their deltas from those of edits.
+// Makes the defaults of a page's documents and texts yield to what the server has, and tells their deltas from those of edits.
 //
 // A new device calls `ensure` before it has the document. If a record there has replaced another, the default of one of its
 // fields does not reach it. The device therefore repeats its calls after loading, which also removes the defaults that have yielded.
@@ -70,13 +70,13 @@ export class Defaults {
 
   /**
    * @param {string} id
-   * @param {(path: unknown[], value: unknown) => Uint8Array} ensure
+   * @param {(path: unknown, value: unknown) => Uint8Array} ensure
    */
   #recording(id, ensure) {
-    return (/** @type {unknown[]} */ path, /** @type {unknown} */ value) => {
+    return (/** @type {unknown} */ path, /** @type {unknown} */ value) => {
       const delta = this.#write(() => ensure(path, value));
-      // After loading, an index may name another item.
-      if (this.#calls && path.every((step) => typeof step === "string")) {
+      // After loading, an index may name another item. A text has no path, and needs no second call.
+      if (this.#calls && Array.isArray(path) && path.every((step) => typeof step === "string")) {
         // The caller may change its objects later.
         const copy = JSON.stringify({ path, value });
         this.#calls.set(`${id} ${copy}`, () => {

@@ -5,6 +5,7 @@ import { Binding, siblings } from "./field.js";
 import { announce, unwrapped, watch } from "./observable.js";
 import { Replica, cached, core, merge, publish, shareHistory } from "./replica.js";
 import { splitsPair, widen } from "./surrogates.js";
+import { Template } from "./template.js";
 
 /** @import { Change, Replacement, TextChange, TextSelection } from "./types.js" */
 
@@ -25,8 +26,8 @@ export class Editable extends Replica {
     super(object);
     /** @type {Editable[]} */
     this[siblings] = [this];
-    /** @type {{ log: EditLog | undefined, bindings: Set<Link> }} */
-    this[editor] = Object.seal({ log: undefined, bindings: new Set() });
+    /** @type {{ log: EditLog | undefined, bindings: Set<Link>, template: Template | undefined }} */
+    this[editor] = Object.seal({ log: undefined, bindings: new Set(), template: undefined });
   }
 
   get value() {
@@ -62,6 +63,19 @@ export class Editable extends Replica {
     const delta = replace(this, list, ends);
     this[publish]({ delta, local: true, origin: options?.origin });
     return delta;
+  }
+
+  /** @param {unknown} content */
+  ensure(content) {
+    const template = (this[editor].template = new Template(this[core].constructor, check.string("content", content)));
+    return joinAsLocal(this, template.insertion(this[core].version()));
+  }
+
+  /** @param {unknown} version */
+  keepDefaults(version) {
+    const first = check.bytes("version", version);
+    const template = this[editor].template ?? new Template(this[core].constructor, "");
+    return joinAsLocal(this, template.withdrawal(this[core].version(), first));
   }
 
   undo() {
@@ -141,6 +155,18 @@ export class Editable extends Replica {
     Replica.prototype[announce].call(this, described);
     for (const binding of this[editor].bindings) binding.update(described);
   }
+}
+
+/**
+ * Makes a change that is not in the undo history, and returns its delta.
+ *
+ * @param {Editable} text
+ * @param {Uint8Array} delta
+ */
+function joinAsLocal(text, delta) {
+  text[merge](delta);
+  text[publish]({ delta, local: true, origin: undefined });
+  return delta;
 }
 
 /**

@@ -101,6 +101,17 @@ export declare abstract class Editable extends UndoableText {
   ): Bytes;
 
   /**
+   * Starts the text from a template, unless it has ever had content, and returns the delta. Call it at each start.
+   *
+   * The template counts once, however many devices insert it, and is no undo step. In a client, it yields to other
+   * content that the server already has.
+   */
+  ensure(content: string): Bytes;
+
+  /** Deletes the template of `ensure` if the replica with this version has other content instead. Returns the delta. */
+  keepDefaults(version: BytesInput): Bytes;
+
+  /**
    * Shows the text in a `<textarea>` or an `<input>`, and applies the user's edits to it. Returns a function that ends this.
    *
    * The selection stays in place while others edit, and their edits wait while an input method composes. The field handles

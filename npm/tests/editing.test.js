@@ -229,3 +229,28 @@ test("no replacement is made if the last of few or of many splits a character", 
     assert.equal(Text.load(text.encode()).value, content);
   }
 });
+
+test("a template counts once, is no undo step, and does not return after a deletion", () => {
+  const [alice, bob] = [new Text(), new Text()];
+  for (const text of [alice, bob]) text.ensure("# Agenda 🧶");
+  assert.equal(alice.canUndo, false);
+  bob.insert(0, "!");
+  alice.join(bob.encode());
+  assert.equal(alice.value, "!# Agenda 🧶");
+
+  alice.set("");
+  for (const template of ["# Agenda 🧶", "# Minutes"]) alice.ensure(template);
+  assert.equal(alice.value, "");
+  assert.throws(() => alice.ensure(7), /TypeError: content/);
+});
+
+test("different templates converge, and the writer of a template never changes", () => {
+  const [alice, bob] = [new Text(), new Text()];
+  const deltas = [alice.ensure("a"), bob.ensure("b")];
+  alice.join(deltas[1]);
+  bob.join(deltas[0]);
+  assert.deepEqual([alice.value, alice.length], [bob.value, 2]);
+
+  // The incarnation is the published FNV-1a hash of "a", without its lowest 11 bits.
+  assert.deepEqual(deltas[0], new Text("template", Number(0xaf63dc4c8601ec8cn >> 11n)).insert(0, "a"));
+});

@@ -19,7 +19,7 @@ async function start(key, content) {
     for (const [user, token] of tokens) {
       const client = connect(url, { token, storage: null });
       const note = await client.open(key, { body: Text });
-      if (note.body.value === "") note.body.join(new Text("template", 1).insert(0, content));
+      note.body.ensure(content);
 
       const presence = client.presence(key);
       globalThis[user] = { client, note, presence, view: editor([basicSetup, bindText(note.body, { presence })]) };
