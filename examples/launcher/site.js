@@ -82,10 +82,11 @@ export class Site {
    *
    * @param {string[]} names
    * @param {string[]} [origins] the origins of the pages that may connect
+   * @param {string[]} [settings] further flags of each site
    */
-  static async startCluster(names, origins = []) {
+  static async startCluster(names, origins = [], settings = []) {
     const ports = await freePorts(2 * names.length);
-    const flags = origins.flatMap((origin) => ["--http-origin", origin]);
+    const flags = [...settings, ...origins.flatMap((origin) => ["--http-origin", origin])];
     const sites = [];
     for (const [index, name] of names.entries()) {
       const peer = index > 0 ? ["--peer", `127.0.0.1:${ports[0]}`] : [];

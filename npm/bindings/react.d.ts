@@ -25,7 +25,7 @@ export declare function QuipuProvider(props: ProviderProps): ReactElement;
 /** Returns the provider's client. It is undefined on the server, and until the provider has mounted. */
 export declare function useClient(): Client | undefined;
 
-export type Status = Pick<Client, "online" | "site" | "saved" | "unsavedKeys" | "closed">;
+export type Status = Pick<Client, "online" | "site" | "saved" | "unsavedKeys" | "error" | "closed">;
 
 /** Returns the status of the provider's client. Without a client, it is offline and not `saved`. */
 export declare function useStatus(): Status;

@@ -11,8 +11,8 @@ import { changeCount } from "../lib/observable.js";
 /** @import { Context } from "react" */
 /** @import * as api from "./react.js" */
 
-const STATUS = ["online", "site", "saved", "unsavedKeys", "closed"];
-const NO_CLIENT = Object.freeze({ online: false, site: undefined, saved: false, unsavedKeys: Object.freeze([]), closed: false });
+const STATUS = ["online", "site", "saved", "unsavedKeys", "error", "closed"];
+const NO_CLIENT = Object.freeze({ online: false, site: undefined, saved: false, unsavedKeys: Object.freeze([]), error: undefined, closed: false });
 const MEMBERS = ["value", "loaded", "saved", "error", "removed", "truncated", "size", "canUndo", "canRedo"];
 
 const nothing = () => undefined;

@@ -10,6 +10,7 @@ import { Events } from "./events.js";
 import { MAX_KEYS } from "./http-events.js";
 import { ServerCounter } from "./keys.js";
 import { links } from "./link.js";
+import { Login } from "./login.js";
 import { Observable } from "./observable.js";
 import { Outbox } from "./outbox.js";
 import { Owner } from "./owner.js";
@@ -43,6 +44,7 @@ import { UnopenedStates } from "./unopened.js";
  * @typedef {object} Platform
  * @property {(name: string, user?: string) => string} locate
  *   returns the full name of a storage, or of a further user's one beside it
+ * @property {() => Promise<string[]>} list returns the names of all storages, and perhaps of other things
  * @property {(name: string) => Storage} open
  * @property {(name: string, openLink: OpenChannel) => { open: OpenChannel, close: () => void } | undefined} [share]
  *   shares the connection with other tabs
@@ -66,11 +68,15 @@ export class Client {
   #context;
   #outbox;
   #owner;
+  #login;
   #tabs;
+  /** The clients that send the changes in further storages of the same sites. @type {Client[]} */
+  #leftovers = [];
   /** Resolves when the user's storage is found, and the outbox is read from it. */
   #ready;
   /** Resolves when all waiting changes in the storage are known. */
   #scanned;
+  #isScanned = false;
   /** @type {Map<string, OpenKey>} */
   #keys = new Map();
   /** @type {Map<string, Presence<any>>} */
@@ -85,7 +91,7 @@ export class Client {
   #closing;
   /** @type {readonly string[]} */
   #unsavedKeys = Object.freeze([]);
-  #observable = new Observable(() => [undefined, this.online, this.site, this.saved, this.unsavedKeys, this.closed]);
+  #observable = new Observable(() => [undefined, this.online, this.site, this.saved, this.unsavedKeys, this.error, this.closed]);
   subscribe = this.#observable.subscribe;
 
   /**
@@ -97,16 +103,10 @@ export class Client {
     const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name));
     if (unknown) throw new TypeError(`unknown option ${unknown}; the options are ${OPTIONS.join(", ")}`);
     const sites = [addresses].flat().map(siteOf);
-    const {
-      token,
-      user,
-      storage = defaultStorage(sites),
-      onError = console.error,
-      maxOutboxBytes = 1 << 20,
-    } = options;
+    const { token, user, storage, onError = console.error, maxOutboxBytes = 1 << 20 } = options;
     integer("maxOutboxBytes", maxOutboxBytes);
     if (user !== undefined) string("user", user);
-    if (storage !== null) string("storage", storage);
+    if (storage !== undefined && storage !== null) string("storage", storage);
 
     /** @param {QuipuError} error */
     const report = (error) => {
@@ -115,9 +115,8 @@ export class Client {
         this.#isDropping = true;
         this.#changed();
       }
-      if (error.command) for (const waiter of this.#waiters) waiter(error);
     };
-    const owner = (this.#owner = new Owner(platform, storage, report));
+    const owner = (this.#owner = new Owner(platform, storage, sites, report));
     const credentials = new Credentials(token, (user) => owner.check(user));
 
     const id = randomId();
@@ -129,7 +128,7 @@ export class Client {
     this.#context = {
       id,
       connection,
-      events: new Events(connection, id, (online) => this.#setOnline(online)),
+      events: new Events(connection, id, (online) => this.#setOnline(online), () => this.#changed()),
       get device() {
         return owner.device;
       },
@@ -151,12 +150,19 @@ export class Client {
     const discards = new Discards(this.#context);
     this.#outbox = new Outbox(this.#context, maxOutboxBytes, (key) => this.#refresh(key));
     if (sites.length > 0) this.#context.unopened = new UnopenedStates(this.#context);
+    this.#login = new Login(this.#context, owner, options);
 
-    this.#ready = owner.choose(user, () => credentials.user()).then(() => {
+    this.#ready = owner.opened.then(() => {
       owner.device.onErase = () => this.#closeAfterErase();
+      this.#leftovers = owner.leftovers.map((storage) => new Client(platform, sites, { ...options, user: owner.user, storage }));
+      for (const client of this.#leftovers) client.subscribe(() => this.#changed());
       return this.#outbox.load();
     });
-    this.#scanned = this.#ready.then(() => this.#context.unopened?.load());
+    this.#scanned = this.#ready.then(async () => {
+      await Promise.all([this.#context.unopened?.load(), ...this.#leftovers.map((client) => client.#scanned)]);
+      this.#isScanned = owner.user !== undefined;
+      this.#changed();
+    });
     bindMembers(this);
   }
 
@@ -172,8 +178,15 @@ export class Client {
 
   /** @returns {boolean} */
   get saved() {
-    const isRestSaved = this.#outbox.saved && (this.#context.unopened?.saved ?? true);
-    return !this.#isDropping && isRestSaved && this.#followers().every((follower) => follower.saved);
+    return !this.#isWaiting() && !this.error;
+  }
+
+  /** @returns {QuipuError | undefined} */
+  get error() {
+    const { events, unopened } = this.#context;
+    const keyErrors = this.#followers().map((follower) => follower.obstacle ?? (follower instanceof StateSync ? follower.error : undefined));
+    const parts = [this.#outbox, unopened, events, this.#login, ...this.#leftovers];
+    return keyErrors.find(Boolean) ?? this.#outbox.refusals.first ?? parts.map((part) => part?.error).find(Boolean);
   }
 
   /** @returns {boolean} */
@@ -183,8 +196,9 @@ export class Client {
 
   /** @returns {readonly string[]} */
   get unsavedKeys() {
-    const open = this.#followers().flatMap((follower) => (follower.saved ? [] : follower.key));
-    const keys = [...new Set([...open, ...this.#outbox.keys, ...(this.#context.unopened?.keys ?? [])])].sort();
+    const open = this.#states().flatMap((state) => (state.saved ? [] : state.key));
+    const others = [this.#outbox.keys, this.#context.unopened?.keys ?? [], ...this.#leftovers.map((client) => client.unsavedKeys)];
+    const keys = [...new Set([...open, ...others.flat()])].sort();
     if (JSON.stringify(keys) !== JSON.stringify(this.#unsavedKeys)) this.#unsavedKeys = Object.freeze(keys);
     return this.#unsavedKeys;
   }
@@ -212,12 +226,14 @@ export class Client {
   /** @type {api.Client["discard"]} */
   async discard(key) {
     this.#check(key);
+    await this.#login.attempt();
     await Promise.allSettled([this.#scanned, this.#keys.get(key)?.handle]);
+    await Promise.all([this.#outbox.discard(key), ...this.#leftovers.map((client) => client.discard(key))]);
     this.#check(key);
 
     const state = this.#keys.get(key)?.follower;
     if (!(state instanceof StateSync)) return this.#context.discards.discardUnopened(key);
-    if (!state.saved && !state.removed && !state.error) throw unsavedError(key);
+    if (!state.saved && !state.removed && !state.refusal) throw unsavedError(key);
     await state.discard();
   }
 
@@ -244,18 +260,23 @@ export class Client {
   refreshToken() {
     this.#context.connection.forgetToken();
     this.#context.events.wake();
+    this.#login.wake();
     this.#retry();
+    for (const client of this.#leftovers) client.refreshToken();
   }
 
   async sync(timeout = 30_000) {
     integer("timeout", timeout);
-    await this.#scanned;
-    this.#context.unopened?.wake();
+    for (const client of this.#family()) {
+      client.#outbox.retry();
+      void client.#scanned.then(() => client.#context.unopened?.wake());
+    }
+
     await new Promise((resolve, reject) => {
       /** @param {QuipuError} [error] */
-      const waiter = (error = this.#obstacle()) => {
+      const waiter = (error = this.#takeObstacle()) => {
         const isLoaded = !this.site || [...this.#keys.values()].every(({ follower }) => follower?.isComplete);
-        if (!error && !(isLoaded && this.saved)) return;
+        if (!error && (!isLoaded || this.#isWaiting())) return;
         clearTimeout(timer);
         this.#waiters.delete(waiter);
         if (error) reject(error);
@@ -273,20 +294,22 @@ export class Client {
   }
 
   close() {
-    return (this.#closing ??= this.#stop().then(() => this.#owner.close()));
+    return (this.#closing ??= this.#stop().then(() => this.#closeStorages()));
   }
 
   /** @type {api.Client["erase"]} */
   async erase({ force = false } = {}) {
+    if (!this.#isClosed) await this.#login.attempt();
     await this.#scanned;
     if (this.#isClosed) throw new QuipuError("CLOSED", "the client is closed; connect again, and erase that one");
-    if (!this.saved && !force) {
+    if (this.#isWaiting() && !force) {
       const keys = this.unsavedKeys.slice(0, 5).join(", ") || this.#unnamedStates();
       throw new QuipuError("UNSAVED", `changes are not saved (${keys}); call sync() first, or pass { force: true }`);
     }
 
-    const erasing = this.#stop().then(() => this.#owner.erase());
-    this.#closing = erasing.catch(() => {}).then(() => this.#owner.close());
+    const leftovers = Promise.all(this.#leftovers.map((client) => client.closed || client.erase({ force: true })));
+    const erasing = Promise.all([leftovers, this.#stop().then(() => this.#owner.erase())]);
+    this.#closing = erasing.catch(() => {}).then(() => this.#closeStorages());
     await this.#closing;
     await erasing;
   }
@@ -294,6 +317,8 @@ export class Client {
   /** Stops everything that uses the storage or the network. */
   async #stop() {
     this.#isClosed = true;
+    this.#login.close();
+    this.#owner.cancel();
     await Promise.allSettled([this.#scanned, ...[...this.#keys.values()].map(({ handle }) => handle)]);
     const { connection, events, unopened } = this.#context;
     unopened?.close();
@@ -305,6 +330,10 @@ export class Client {
     connection.close();
     this.#tabs?.close();
     this.#changed();
+  }
+
+  async #closeStorages() {
+    await Promise.all([this.#owner.close(), ...this.#leftovers.map((client) => client.close())]);
   }
 
   #closeAfterErase() {
@@ -322,6 +351,7 @@ export class Client {
   /** Sends refused changes again. */
   #retry() {
     for (const follower of this.#followers()) if ("retry" in follower) follower.retry();
+    this.#outbox.retry();
     this.#context.unopened?.retry();
   }
 
@@ -356,7 +386,10 @@ export class Client {
       return known.handle;
     }
     this.#checkRoom(key);
-    const handle = this.#ready.then(async () => (open.follower = await create()).load());
+    const handle = this.#ready.then(async () => {
+      if (this.#owner.user === undefined) throw new QuipuError("CLOSED", "the client was closed before it had a token", { key });
+      return (open.follower = await create()).load();
+    });
     /** @type {OpenKey} */
     const open = { type, holders: 1, handle };
     open.handle.catch(() => this.#context.forget(key));
@@ -378,18 +411,45 @@ export class Client {
     return [...this.#keys.values()].flatMap(({ follower }) => follower ?? []);
   }
 
-  /** Returns the reason why `sync` cannot succeed, if there is one. */
-  #obstacle() {
+  #states() {
+    return this.#followers().filter((follower) => follower instanceof StateSync);
+  }
+
+  #family() {
+    return [this, ...this.#leftovers];
+  }
+
+  /**
+   * Returns true if changes have not reached the server, or may not have.
+   *
+   * @returns {boolean}
+   */
+  #isWaiting() {
+    const parts = [this.#outbox, this.#context.unopened ?? [], this.#states()].flat();
+    const isOwnSaved = this.#isScanned && !this.#isDropping && parts.every((part) => part.saved);
+    return !isOwnSaved || this.#leftovers.some((client) => client.#isWaiting());
+  }
+
+  /**
+   * Returns the reason why `sync` cannot succeed, if there is one. A dropped command is the reason only for the calls that
+   * wait at one time.
+   *
+   * @returns {QuipuError | undefined}
+   */
+  #takeObstacle() {
     if (this.#isClosed) return new QuipuError("CLOSED", "the client is closed");
-    for (const follower of this.#followers()) {
-      if (follower.error) return follower.error;
-      if ("removed" in follower && follower.removed) {
-        return new QuipuError("REMOVED", "the key was deleted; call restore() or discard()", {
-          key: follower.key,
-        });
-      }
+
+    const { refusals } = this.#outbox;
+    if (refusals.unreported) {
+      queueMicrotask(() => {
+        refusals.unreported = undefined;
+        for (const key of refusals.keys) if (!this.#keys.has(key)) refusals.forget(key);
+      });
+      return refusals.unreported;
     }
-    return this.#context.unopened?.error;
+
+    const own = [...this.#followers(), this.#outbox].find(({ obstacle }) => obstacle)?.obstacle ?? this.#context.unopened?.refusal;
+    return own ?? this.#leftovers.map((client) => client.#takeObstacle()).find(Boolean);
   }
 
   /** @param {string} key a key whose commands in the outbox have changed */
@@ -402,7 +462,7 @@ export class Client {
   /** @param {boolean} online */
   #setOnline(online) {
     if (online) {
-      this.#outbox.wake();
+      this.#outbox.retry();
       this.#context.unopened?.retry();
     } else {
       for (const presence of this.#presences.values()) presence.disconnected();
@@ -439,11 +499,6 @@ function siteOf(address) {
   throw new TypeError(
     `"${address}" is not an HTTP address; use that of --http, such as http://localhost:8080`,
   );
-}
-
-/** @param {string[]} sites */
-function defaultStorage(sites) {
-  return `quipu-${[...sites].sort()[0]?.replace(/\W+/g, "-") ?? "local"}`;
 }
 
 /**

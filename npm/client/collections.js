@@ -1,6 +1,6 @@
 // Sets and hashes of the server. A field of a hash counts as a member here.
 //
-// The server lists about 1,000 entries of a collection, or none. Beyond those, a page *follows* single members: those that
+// The server lists about 20,000 entries of a collection, or none. Beyond those, a page *follows* single members: those that
 // it has named, changed or asked for. It knows whether they exist, so it also knows how its waiting commands change the size.
 import { QuipuError, integer, string } from "./errors.js";
 import { ServerKey, contains } from "./keys.js";
@@ -58,6 +58,12 @@ class ServerCollection extends ServerKey {
     return { entries: this.#isListed, members: this.#hasAll() ? [] : this.#followed() };
   }
 
+  shortcoming() {
+    // Without any entries, the server has not yet heard that a holder needs them.
+    const isCut = this.#isListed && this.truncated && Object.keys(this.snapshot.value ?? {}).length > 0;
+    return isCut ? "TOOMANYMEMBERS the server cannot list all entries; open the key with the option members" : undefined;
+  }
+
   refresh() {
     this.#current = undefined;
     if (!this.#hasAll()) this.context.events.checkSelection(this.key);
@@ -93,7 +99,7 @@ class ServerCollection extends ServerKey {
   }
 
   /**
-   * Returns the content of a member, and follows it if the server has not listed it.
+   * Returns the content of a member, and follows it if the server has not listed it. Until the answer, it is undefined.
    *
    * @protected
    * @param {string} member
@@ -103,7 +109,7 @@ class ServerCollection extends ServerKey {
     const isValid = typeof member === "string" && !/\p{Cs}/u.test(member);
     const isListed = content && !this.#answered?.has(member) && this.#isListed;
     if (isValid && !isListed && !this.#asked.has(member)) this.#ask(member, content !== undefined);
-    return content ?? false;
+    return content ?? (isValid && this.truncated ? undefined : false);
   }
 
   /**
@@ -150,7 +156,7 @@ class ServerCollection extends ServerKey {
   #reportLimit() {
     if (this.#hasReportedLimit) return;
     this.#hasReportedLimit = true;
-    const message = `a page follows up to ${MAX_MEMBERS} members or 60 kB, and others appear missing; release the key to start over`;
+    const message = `a page follows up to ${MAX_MEMBERS} members or 60 kB, and others stay unknown; release the key to start over`;
     this.context.report(new QuipuError("TOOMANYMEMBERS", message, { key: this.key }));
   }
 
@@ -178,7 +184,8 @@ export class ServerSet extends ServerCollection {
 
   /** @param {string} member */
   has(member) {
-    return this.lookUp(member) !== false;
+    const content = this.lookUp(member);
+    return content === undefined ? undefined : content !== false;
   }
 
   /** @param {string} member */

@@ -68,6 +68,17 @@ export class Connection {
     return this.#sites[this.#moves % this.#sites.length];
   }
 
+  /** Returns the current token without contacting a site. If there is none, it reports that and throws. */
+  async token() {
+    try {
+      return await this.#credentials.token();
+    } catch (error) {
+      this.failure = String(error);
+      if (error instanceof QuipuError && !this.#isClosed) this.#reportOnce(error);
+      throw error;
+    }
+  }
+
   /**
    * Sends JSON, and returns the JSON of the reply.
    *

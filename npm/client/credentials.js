@@ -16,8 +16,6 @@ export class Credentials {
   #option;
   #check;
   /** @type {Promise<string> | undefined} */
-  #fetched;
-  /** @type {Promise<string> | undefined} */
   #checked;
   #retryAt = Infinity;
   /** The number of tokens in a row that were unavailable or rejected. */
@@ -37,7 +35,7 @@ export class Credentials {
     if (Date.now() >= this.#retryAt) this.forget();
     if (this.#checked) return this.#checked;
 
-    const checked = (this.#fetched ??= this.#fetch()).then(async (token) => {
+    const checked = this.#fetch().then(async (token) => {
       await this.#check(userOf(token));
       return token;
     });
@@ -45,14 +43,9 @@ export class Credentials {
     return (this.#checked = checked);
   }
 
-  /** Returns the user of the current token, or nothing if there is no token. */
-  user() {
-    return (this.#fetched ??= this.#fetch()).then(userOf, () => undefined);
-  }
-
   /** Makes the next request fetch a new token. */
   forget() {
-    this.#fetched = this.#checked = undefined;
+    this.#checked = undefined;
     this.#retryAt = Infinity;
   }
 
@@ -113,7 +106,7 @@ export function claimsOf(token) {
  *
  * @param {string} token
  */
-function userOf(token) {
+export function userOf(token) {
   const claims = claimsOf(token);
   return claims && String(claims.sub ?? "");
 }

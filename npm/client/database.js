@@ -136,6 +136,12 @@ export class Database {
   }
 }
 
+/** Returns the names of this origin's databases. */
+export async function listDatabases() {
+  const databases = await withTimeout(indexedDB.databases(), () => {});
+  return databases.map(({ name = "" }) => name);
+}
+
 /**
  * @param {string} name
  * @returns {Promise<{ connection: IDBDatabase, isNew: boolean }>}

@@ -42,7 +42,8 @@ export class Device {
   onUnopened = () => {};
   /** Called when another tab erases the storage. Nothing is written any more. */
   onErase = () => {};
-  #isErased = false;
+  /** True once nothing may be written: after an erasure by another tab, or after `disconnect`. */
+  #isStopped = false;
   #storage;
   #channel;
   #report;
@@ -55,8 +56,8 @@ export class Device {
   #lost = new Set();
   /** Those of them that are written without waiting for a change. @type {Set<string>} */
   #due = new Set();
-  /** The group that is written again at once after any loss. @type {string | undefined} */
-  #vital;
+  /** The groups that are written again at once after any loss. @type {Set<string>} */
+  #vital = new Set();
   /** Writes the due groups. That fails while the browser is still clearing the storage. */
   #rewriter = new Task(async () => {
     const outcomes = await Promise.all([...this.#due].map((group) => this.write(group, [])));
@@ -107,13 +108,13 @@ export class Device {
   }
 
   /**
-   * Names the one group that must be there before any other is written.
+   * Names a group that must be there before any other is written.
    *
    * @param {string} group
    * @param {() => Records} backup
    */
   protect(group, backup) {
-    this.#vital = group;
+    this.#vital.add(group);
     this.#backups.set(group, backup);
   }
 
@@ -179,7 +180,7 @@ export class Device {
    */
   async write(group, changes, message) {
     this.#due.delete(group);
-    if (this.#isErased) return false;
+    if (this.#isStopped) return false;
 
     // A change is of no use without the records before it.
     const backup = this.#lost.delete(group) ? this.#backups.get(group)?.() : undefined;
@@ -211,7 +212,13 @@ export class Device {
    * @param {(records: Records) => Records} change
    */
   update(group, change) {
-    return this.#attempt(this.#isErased ? undefined : this.#storage?.update(group, change));
+    return this.#attempt(this.#isStopped ? undefined : this.#storage?.update(group, change));
+  }
+
+  /** Gives up the storage and the other tabs. Reads then find nothing, and writes fail. */
+  disconnect() {
+    this.#isStopped = true;
+    return this.close();
   }
 
   async close() {
@@ -234,7 +241,7 @@ export class Device {
    */
   #hear(group, message) {
     if (group === ERASING) {
-      this.#isErased = true;
+      this.#isStopped = true;
       return this.onErase();
     }
 
@@ -258,9 +265,9 @@ export class Device {
 
   /** Writes the open groups again. A script may mean its deletion as a logout, so then only a change does that. */
   #noteLoss(isDeliberate = false) {
-    if (this.#isErased || !this.#storage) return;
+    if (this.#isStopped || !this.#storage) return;
     this.#lost = new Set(this.#backups.keys());
-    this.#due = new Set([...this.#lost].filter((group) => !isDeliberate || group === this.#vital));
+    this.#due = new Set([...this.#lost].filter((group) => !isDeliberate || this.#vital.has(group)));
     // The report below covers the writes that fail while the storage is being cleared.
     this.#isFailing = true;
     this.#rewriter.wake();

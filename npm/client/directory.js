@@ -1,12 +1,12 @@
 // The storage of Node: a directory for each group, and a file for each record.
 //
-// Writes are synchronous, so they survive an exit or a crash of the process. They are not flushed to the
-// disk. Several processes can share the directory: files appear atomically, and new ones before old ones are
-// deleted.
+// Writes are synchronous, so they survive an exit or a crash of the process. Their promises resolve once they are flushed to
+// the disk. Several processes can share the directory: files appear atomically, and new ones before old ones are deleted.
 import { createHash, randomUUID } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { deserialize, serialize } from "node:v8";
+import { Flusher } from "./flusher.js";
 
 /** @import { Records, Storage } from "./device.js" */
 
@@ -21,6 +21,7 @@ export class DirectoryStorage {
   #root;
   /** The directories of groups that were there when they were last used. @type {Set<string>} */
   #known = new Set();
+  #flusher = new Flusher();
   /** @type {Storage["onLoss"]} */
   onLoss = () => {};
 
@@ -46,20 +47,13 @@ export class DirectoryStorage {
 
   /** @type {Storage["write"]} */
   async write(group, changes) {
-    if (changes.size === 0) return;
-    const directory = this.#create(group);
-    for (const [id, record] of changes) {
-      if (record !== undefined) writeAtomically(directory, id, serialize(record));
-    }
-    for (const [id, record] of changes) {
-      if (record === undefined) rmSync(join(directory, id), { force: true });
-    }
+    await this.#write(group, changes, false);
   }
 
   /** @type {Storage["update"]} */
   async update(group, change) {
     const { records, error } = this.#read(group);
-    await this.write(group, change(records));
+    await this.#write(group, change(records), true);
     if (error) throw error;
   }
 
@@ -69,9 +63,31 @@ export class DirectoryStorage {
       if (directory !== this.#path(kept)) rmSync(directory, { recursive: true, force: true });
     }
     this.#known.clear();
+    await this.#flusher.flush([], [this.#root]);
   }
 
-  async close() {}
+  async close() {
+    await this.#flusher.idle;
+  }
+
+  /**
+   * @param {string} group
+   * @param {Records} changes
+   * @param {boolean} isReplacement true if the new records hold the data of old ones, and must reach the disk before those go
+   */
+  #write(group, changes, isReplacement) {
+    if (changes.size === 0) return undefined;
+    const directory = this.#create(group);
+
+    const files = [];
+    for (const [id, record] of changes) {
+      if (record !== undefined) files.push(writeAtomically(directory, id, serialize(record), isReplacement));
+    }
+    for (const [id, record] of changes) {
+      if (record === undefined) rmSync(join(directory, id), { force: true });
+    }
+    return this.#flusher.flush(files, [directory]);
+  }
 
   /** @param {string} group */
   #read(group) {
@@ -100,13 +116,18 @@ export class DirectoryStorage {
    */
   #create(group) {
     const directory = this.#path(group);
-    const isNew = mkdirSync(directory, { recursive: true, mode: 0o700 }) !== undefined;
-    if (isNew && this.#known.has(directory)) {
+    const topmost = mkdirSync(directory, { recursive: true, mode: 0o700 });
+    if (topmost && this.#known.has(directory)) {
       this.#known.clear();
       this.onLoss();
     }
 
-    if (!this.#known.has(directory) && !existsSync(join(directory, NAME))) writeAtomically(directory, NAME, group);
+    if (!this.#known.has(directory) && !existsSync(join(directory, NAME))) {
+      const parents = [];
+      for (let path = directory; topmost && path.startsWith(topmost); path = dirname(path)) parents.push(dirname(path));
+      // A write that follows shares this flush, and reports its failure.
+      void this.#flusher.flush([writeAtomically(directory, NAME, group, false)], parents);
+    }
     this.#known.add(directory);
     return directory;
   }
@@ -127,14 +148,18 @@ function list(directory) {
 }
 
 /**
+ * Returns the path of the file.
+ *
  * @param {string} directory
  * @param {string} name
  * @param {string | Uint8Array} content
+ * @param {boolean} flush true to flush the content before it gets its name
  */
-function writeAtomically(directory, name, content) {
+function writeAtomically(directory, name, content, flush) {
   const temporary = join(directory, `.${randomUUID()}`);
-  writeFileSync(temporary, content);
+  writeFileSync(temporary, content, { flush });
   renameSync(temporary, join(directory, name));
+  return join(directory, name);
 }
 
 /**
@@ -147,6 +172,8 @@ function read(directory) {
   const records = new Map();
   const damaged = [];
   for (const [id, bytes] of readFiles(directory)) {
+    // A power failure before the flush can leave an empty file.
+    if (bytes.length === 0) continue;
     try {
       records.set(id, deserialize(bytes));
     } catch {

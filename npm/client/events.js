@@ -59,16 +59,22 @@ export class Events {
    * @param {Connection} connection
    * @param {string} clientId
    * @param {(online: boolean) => void} onStatus called when events have begun or stopped to arrive
+   * @param {() => void} onError called when `error` has changed
    */
-  constructor(connection, clientId, onStatus) {
+  constructor(connection, clientId, onStatus, onError) {
     this.#connection = connection;
     this.#clientId = clientId;
     this.#onStatus = onStatus;
-    this.#sender = new Task(() => this.#send(), connection.escalate);
+    this.#sender = new Task(() => this.#send(), connection.escalate, onError);
     if (!connection.site) this.#sender.stop();
 
     connection.onNotice = (notice) => this.#receive(notice);
     globalThis.addEventListener?.("online", this.#onOnline);
+  }
+
+  /** The server's reason for refusing to send events. */
+  get error() {
+    return this.#sender.error;
   }
 
   /**

@@ -36,8 +36,8 @@ export class ServerKey {
   static type = "none";
 
   loaded = false;
-  /** @type {QuipuError | undefined} */
-  error;
+  /** The reason why the server does not send the value. @type {QuipuError | undefined} */
+  obstacle;
   #context;
   #outbox;
   #type;
@@ -83,7 +83,12 @@ export class ServerKey {
   }
 
   get saved() {
-    return this.entries().every((entry) => entry.confirmedAt);
+    return !this.error && this.entries().every((entry) => entry.confirmedAt);
+  }
+
+  /** @returns {QuipuError | undefined} */
+  get error() {
+    return this.obstacle ?? this.#outbox.errorOf(this.key);
   }
 
   get truncated() {
@@ -115,6 +120,7 @@ export class ServerKey {
     this.#unwatch();
     this.#unwatch = undefined;
     this.#context.device.release(this.#group);
+    this.#outbox.refusals.forget(this.key);
     this.#context.forget(this.key);
   }
 
@@ -183,6 +189,15 @@ export class ServerKey {
   }
 
   /**
+   * Returns an error reply if the latest snapshot lacks a part of the value.
+   *
+   * @returns {string | undefined}
+   */
+  shortcoming() {
+    return undefined;
+  }
+
+  /**
    * Takes a snapshot from this tab's own stream.
    *
    * @param {Snapshot} snapshot
@@ -218,8 +233,7 @@ export class ServerKey {
    */
   #receive({ type, value, sources, truncated, size, members, error = typeError(this.#type, type, value) }, stream) {
     if (error) {
-      if (!this.error?.message.endsWith(error))
-        this.#context.report((this.error = fromReply(error, this.key)));
+      this.#setObstacle(error);
       return this.refresh();
     }
     const previous = this.#snapshot;
@@ -239,9 +253,15 @@ export class ServerKey {
     this.receiveSnapshot(snapshot);
     this.#stream = stream;
     this.loaded = true;
-    this.error = undefined;
+    this.#setObstacle(this.shortcoming());
     this.#writer.schedule();
     this.refresh();
+  }
+
+  /** @param {string | undefined} reply */
+  #setObstacle(reply) {
+    if (!reply) this.obstacle = undefined;
+    else if (!this.obstacle?.message.endsWith(reply)) this.#context.report((this.obstacle = fromReply(reply, this.key)));
   }
 
   /**

@@ -6,8 +6,12 @@
 //
 // A confirmed command stays for a while, because the value that a key shows may not contain it yet: the event
 // may be on its way, or the next site may lag.
+//
+// A command that the server refuses is dropped, unless its key is only full. Such a command is *held*: it moves to another
+// source, because the server never runs a refused number again, and is tried again at each `retry`.
 import { jsonBytes, randomId } from "./bytes.js";
 import { QuipuError, fromReply } from "./errors.js";
+import { Refusals } from "./refusals.js";
 import { Task } from "./task.js";
 import { TAKEOVER_DELAY_MS } from "./timeouts.js";
 
@@ -19,7 +23,9 @@ import { TAKEOVER_DELAY_MS } from "./timeouts.js";
  * @property {number} number
  * @property {string[]} command its second word is the key
  * @property {number} time the creation time, which orders the commands of all sources
+ * @property {number | null} [sentAt] the first time at which it may have reached a site; null if it never has, and by default `time`
  * @property {number} [confirmedAt]
+ * @property {string} [refusal] the server's reply to a held command
  */
 
 /**
@@ -30,7 +36,7 @@ import { TAKEOVER_DELAY_MS } from "./timeouts.js";
 
 const GROUP = "outbox";
 
-/** The server forgets a source after 30 days. An older command could count twice. */
+/** The server forgets a source after 30 days. An increment that was sent before that could count twice. */
 const MAX_AGE_MS = 29 * 24 * 3600_000;
 
 const MAX_BATCH_COMMANDS = 100;
@@ -43,8 +49,12 @@ const MAX_CONFIRMED = 1000;
 /** @param {Entry} entry */
 const idOf = ({ source, number }) => `${source}-${number}`;
 
+/** @param {Entry} entry */
+const isIncrement = ({ command }) => command[0].endsWith("INCRBY");
+
 export class Outbox {
   source = randomId();
+  refusals;
   #context;
   #maxBytes;
   #onChange;
@@ -53,6 +63,8 @@ export class Outbox {
   /** @type {Map<string, Entry>} */
   #entries = new Map();
   #unconfirmedBytes = 0;
+  /** The held commands by their IDs. A due one is being tried again. @type {Map<string, { error: QuipuError, isDue: boolean }>} */
+  #held = new Map();
   /** @type {Entry[]} */
   #unstored = [];
   /** @type {Promise<unknown> | undefined} */
@@ -70,7 +82,8 @@ export class Outbox {
     this.#context = context;
     this.#maxBytes = maxBytes;
     this.#onChange = onChange;
-    this.#sender = new Task(() => this.#sendBatch(), context.connection.escalate);
+    this.refusals = new Refusals(onChange);
+    this.#sender = new Task(() => this.#sendBatch(), context.connection.escalate, () => new Set(this.keys).forEach(onChange));
     if (!context.connection.site) this.#sender.stop();
   }
 
@@ -84,6 +97,28 @@ export class Outbox {
     return this.#select((entry) => !entry.confirmedAt).map((entry) => entry.command[1]);
   }
 
+  /** The refusal of a held command that is not being tried again. */
+  get obstacle() {
+    return [...this.#held.values()].find(({ isDue }) => !isDue)?.error;
+  }
+
+  /** The server's reason for holding back a command of any key. */
+  get error() {
+    const [held] = this.#held.values();
+    return held?.error ?? (this.saved ? undefined : this.#sender.error);
+  }
+
+  /**
+   * Returns the server's reason for dropping or holding back a command of a key.
+   *
+   * @param {string} key
+   */
+  errorOf(key) {
+    const refusal = this.refusals.of(key) ?? [...this.#held.values()].find(({ error }) => error.key === key)?.error;
+    if (refusal || !this.#sender.error) return refusal;
+    return this.entriesOf(key).some((entry) => !entry.confirmedAt) ? this.#sender.error : undefined;
+  }
+
   /** Reads what earlier pages have left, and starts sending it. */
   async load() {
     /** @param {Change} change */
@@ -94,13 +129,12 @@ export class Outbox {
       clearTimeout(this.#takeover);
       if (!this.saved) this.#takeover = setTimeout(() => this.#sender.schedule(), TAKEOVER_DELAY_MS);
     };
-    await this.#context.device.open(
-      GROUP,
-      (records) => this.#apply({ put: [...records.values()] }),
-      hear,
-      () => this.#entries,
-    );
-    this.wake();
+    /** @param {Map<string, Entry>} records */
+    const restore = (records) => {
+      this.#apply({ put: [...records.values()] });
+      this.retry();
+    };
+    await this.#context.device.open(GROUP, restore, hear, () => this.#entries);
   }
 
   /**
@@ -110,12 +144,16 @@ export class Outbox {
    */
   push(command) {
     this.#lastTime = Math.max(Date.now(), this.#lastTime + 0.001);
-    const entry = { source: this.source, number: this.#lastNumber + 1, command, time: this.#lastTime };
+    const time = this.#lastTime;
+    // Online, the command leaves at once, and this saves a second write.
+    const sentAt = this.#context.events.online ? time : null;
+    const entry = { source: this.source, number: this.#lastNumber + 1, command, time, sentAt };
     if (this.#unconfirmedBytes + jsonBytes(command) > this.#maxBytes) {
       const message = `the outbox is limited to ${this.#maxBytes} bytes; wait until changes are saved`;
       throw new QuipuError("OUTBOXFULL", message, { key: command[1], command });
     }
     this.#lastNumber++;
+    this.refusals.forget(command[1]);
     this.#apply({ put: [entry] });
     // Commands of one turn of the event loop share a transaction.
     if (this.#unstored.push(entry) === 1) queueMicrotask(() => this.#store());
@@ -163,9 +201,21 @@ export class Outbox {
     this.#sender.wake();
   }
 
-  /** Sends waiting commands without a backoff. */
-  wake() {
+  /** Sends waiting commands without a backoff, including the held ones. */
+  retry() {
+    for (const held of this.#held.values()) held.isDue = true;
     this.#sender.wake();
+  }
+
+  /**
+   * Drops the held commands of a key, and forgets its refusal.
+   *
+   * @param {string} key
+   */
+  async discard(key) {
+    this.refusals.forget(key);
+    const dropped = this.entriesOf(key).filter((entry) => entry.refusal);
+    if (dropped.length > 0) await this.#commit({ dropped }, true);
   }
 
   close() {
@@ -208,10 +258,13 @@ export class Outbox {
       this.#entries.set(idOf(entry), entry);
       this.#unconfirmedBytes += waitingBytes(entry) - waitingBytes(known);
       this.#lastTime = Math.max(this.#lastTime, entry.time);
+      if (!entry.refusal) this.#held.delete(idOf(entry));
+      else if (!known) this.#held.set(idOf(entry), { error: fromReply(entry.refusal, entry.command[1]), isDue: false });
     }
     for (const id of dropped.map(idOf)) {
       this.#unconfirmedBytes -= waitingBytes(this.#entries.get(id));
       this.#entries.delete(id);
+      this.#held.delete(id);
     }
     new Set([...put, ...dropped].map((entry) => entry.command[1])).forEach((key) => this.#onChange(key));
   }
@@ -220,10 +273,18 @@ export class Outbox {
     // Other tabs must hear of a command before the server's event contains it.
     this.#store();
     await this.#storing;
-    this.#dropOld();
-    const batch = firstBatch(this.#select((entry) => !entry.confirmedAt));
+    this.#dropObsolete();
+    if (this.#nextBatch().length === 0) return false;
+
+    const { connection } = this.#context;
+    // Commands stay unsent while no site responds.
+    await connection.request();
+    const batch = this.#nextBatch();
     if (batch.length === 0) return false;
-    const { connection, report } = this.#context;
+
+    const unsent = batch.filter(({ sentAt }) => sentAt === null);
+    if (unsent.length > 0) await this.#commit({ put: unsent.map((entry) => ({ ...entry, sentAt: Date.now() })) }, true);
+
     const [{ source, number }] = batch;
     const body = { first: number, commands: batch.map((entry) => entry.command) };
     /** @type {{ results: { error?: string }[] }} */
@@ -231,25 +292,61 @@ export class Outbox {
       connection.reportRefusal(error);
       throw error;
     });
-    const errors = batch.map((_, index) => results[index].error);
-    const put = batch
-      .filter((_, index) => !errors[index])
-      .map((entry) => ({ ...entry, confirmedAt: Date.now() }));
-    batch.forEach(
-      ({ command }, index) => errors[index] && report(fromReply(errors[index], command[1], command)),
-    );
-    void this.#commit({ put, dropped: batch.filter((_, index) => errors[index]) }, true);
+    this.#settle(batch, batch.map((_, index) => results[index].error));
     return true;
   }
 
-  /** Drops commands that are too old to send, and confirmed ones beyond the limits. */
-  #dropOld() {
-    const limit = Date.now() - MAX_AGE_MS;
-    const dropped = this.#select((entry) => entry.time < limit);
-    for (const { command } of dropped.filter((entry) => !entry.confirmedAt)) {
-      const message = `${command[0]} was dropped, because the server has not confirmed it within 29 days`;
-      this.#context.report(new QuipuError("TOOOLD", message, { key: command[1], command }));
+  #nextBatch() {
+    return firstBatch(this.#select((entry) => !entry.confirmedAt && (this.#held.get(idOf(entry))?.isDue ?? true)));
+  }
+
+  /**
+   * Confirms, holds or drops each command of a batch.
+   *
+   * @param {Entry[]} batch
+   * @param {(string | undefined)[]} errors
+   */
+  #settle(batch, errors) {
+    /** @type {{ put: Entry[], dropped: Entry[] }} */
+    const { put, dropped } = { put: [], dropped: [] };
+    for (const [index, { refusal, ...entry }] of batch.entries()) {
+      const [error, { command }] = [errors[index], entry];
+      if (!error) {
+        put.push({ ...entry, sentAt: Date.now(), confirmedAt: Date.now() });
+        continue;
+      }
+
+      dropped.push(entry);
+      if (error.startsWith("TOOLARGE")) {
+        put.push({ ...entry, source: nextSource(entry.source), sentAt: null, refusal: error });
+        if (!refusal) this.#context.report(fromReply(error, command[1]));
+      } else {
+        this.#reportDrop(fromReply(error, command[1], command));
+      }
     }
+    void this.#commit({ put, dropped }, true);
+    if (dropped.length > 0) this.#context.events.checkSources();
+  }
+
+  /** @param {QuipuError} error */
+  #reportDrop(error) {
+    this.refusals.add(error);
+    this.#context.report(error);
+  }
+
+  /** Drops increments that could count twice, held commands that a later one overwrites, and confirmed ones beyond the limits. */
+  #dropObsolete() {
+    const limit = Date.now() - MAX_AGE_MS;
+    const dropped = this.#select((entry) => {
+      const { time, sentAt = time, confirmedAt } = entry;
+      return confirmedAt ? confirmedAt < limit : isIncrement(entry) && sentAt !== null && sentAt < limit;
+    });
+    for (const { command } of dropped.filter((entry) => !entry.confirmedAt)) {
+      const message = `${command[0]} was sent over 29 days ago without a reply, and is not repeated because it may have counted`;
+      this.#reportDrop(new QuipuError("TOOOLD", message, { key: command[1], command }));
+    }
+    if (this.#held.size > 0) dropped.push(...overwritten(this.#select(() => true)).filter((entry) => entry.refusal));
+
     let bytes = 0;
     for (const [newer, entry] of this.#select((entry) => entry.confirmedAt)
       .reverse()
@@ -259,6 +356,31 @@ export class Outbox {
     }
     if (dropped.length > 0) void this.#commit({ dropped }, true);
   }
+}
+
+/**
+ * Returns the source for the next try of a held command. All tabs choose the same one, so the command still runs once.
+ *
+ * @param {string} source
+ */
+function nextSource(source) {
+  const [name, tries = 0] = source.split("_");
+  return `${name}_${Number(tries) + 1}`;
+}
+
+/**
+ * Returns the commands whose member or field a later one sets or removes.
+ *
+ * @param {Entry[]} entries oldest first
+ */
+function overwritten(entries) {
+  const written = new Set();
+  return [...entries].reverse().filter((entry) => {
+    const member = JSON.stringify(entry.command.slice(1, 3));
+    const isOverwritten = written.has(member);
+    if (!isIncrement(entry)) written.add(member);
+    return isOverwritten;
+  });
 }
 
 /**

@@ -5,6 +5,7 @@
 import { randomId } from "./bytes.js";
 import { Device } from "./device.js";
 import { QuipuError } from "./errors.js";
+import { SITES, findStorages } from "./storages.js";
 
 /** @import { Platform } from "./client.js" */
 /** @import { Records } from "./device.js" */
@@ -16,48 +17,64 @@ const USERS = "users";
 const FIRST = "first";
 
 /** The user of a token without a subject. A user who logs in takes such a storage over. */
-const ANONYMOUS = "";
+export const ANONYMOUS = "";
 
-/** The time for which a client waits for its token, before it takes the storage of the last user. */
-const TOKEN_WAIT_MS = 2000;
+/** The user of a password, which may read more than any token. */
+export const PASSWORD_HOLDER = "\0password";
 
 export class Owner {
+  /** The user, from the call of `choose` on. @type {string | undefined} */
+  user;
+  /** The user's storage. It is known once `opened` has resolved. */
+  device;
+  /** The names of further storages of the same sites, which earlier lists of sites have left. @type {string[]} */
+  leftovers = [];
+  /** Resolves when the user's storage is open, or the client has closed without a user. @type {Promise<void>} */
+  opened;
+  #platform;
+  #name;
+  #sites;
+  #report;
   /** The storage with the list. */
   #first;
-  /** The user's storage. It is known once `choose` has finished. */
-  device;
-  #open;
+  /** Its records of the sites. @type {Records} */
+  #siteRecords = new Map();
   #id = FIRST;
-  /** @type {string | undefined} */
-  #user;
   #isListed = false;
-  /** @type {Promise<unknown> | undefined} */
-  #chosen;
+  /** Resolves `opened`, and is only called once. @type {((opening?: Promise<void>) => void) | undefined} */
+  #settle;
 
   /**
    * @param {Platform} platform
-   * @param {string | null} name
+   * @param {string | null | undefined} name the option `storage`
+   * @param {string[]} sites
    * @param {(error: QuipuError) => void} report
    */
-  constructor(platform, name, report) {
-    /** @param {string} id */
-    this.#open = (id) => {
-      const full = name === null ? null : platform.locate(name, id === FIRST ? undefined : id);
-      return new Device(full === null ? undefined : platform.open(full), full, report);
-    };
-    this.device = this.#first = this.#open(FIRST);
-    // Otherwise the next user would take the storage, and a tab of this one could still write to it.
-    this.#first.protect(USERS, () => (this.#isListed ? this.#entry() : new Map()));
+  constructor(platform, name, sites, report) {
+    this.#platform = platform;
+    this.#name = name;
+    this.#sites = sites;
+    this.#report = report;
+    this.device = this.#first = new Device(undefined, null, report);
+    this.opened = new Promise((resolve) => (this.#settle = resolve));
   }
 
   /**
-   * Finds the user's storage.
+   * Opens a user's storage. Only the first call has an effect.
    *
-   * @param {string | undefined} user the option of that name
-   * @param {() => Promise<string | undefined>} userOfToken
+   * @param {string} user
    */
-  choose(user, userOfToken) {
-    return (this.#chosen = this.#choose(user, userOfToken));
+  choose(user) {
+    if (!this.#settle) return;
+    this.user = user;
+    this.#settle(this.#open(user));
+    this.#settle = undefined;
+  }
+
+  /** Ends the wait for a user. */
+  cancel() {
+    this.#settle?.();
+    this.#settle = undefined;
   }
 
   /**
@@ -66,11 +83,12 @@ export class Owner {
    * @param {string | undefined} user
    */
   async check(user) {
-    await this.#chosen;
     if (user === undefined) return;
-    if (!this.#user && user !== ANONYMOUS) await this.#claim(user);
+    this.choose(user);
+    await this.opened;
+    if (this.user === ANONYMOUS && user !== ANONYMOUS) await this.#claim(user);
 
-    if (user !== (this.#user ?? ANONYMOUS)) {
+    if (this.user !== undefined && user !== this.user) {
       const cure = "close this client and connect again, or log in as before; changes keep waiting";
       throw new QuipuError("WRONGUSER", `the token is that of another user than the client's; ${cure}`);
     }
@@ -80,6 +98,8 @@ export class Owner {
   async erase() {
     this.#isListed = false;
     const isErased = (await this.device.erase(USERS)) && (await this.#first.write(USERS, [[this.#id, undefined]]));
+    // The other users of the device still need these.
+    await this.#first.write(SITES, this.#siteRecords);
     if (!isErased) throw new QuipuError("STORAGE", "the storage could not be erased");
   }
 
@@ -87,26 +107,47 @@ export class Owner {
     await Promise.all([...new Set([this.device, this.#first])].map((device) => device.close()));
   }
 
-  /**
-   * @param {string | undefined} option
-   * @param {() => Promise<string | undefined>} userOfToken
-   */
-  async #choose(option, userOfToken) {
-    const users = await this.#first.read(USERS);
-    const user = option ?? (users.size > 0 ? await within(TOKEN_WAIT_MS, userOfToken()) : undefined);
+  /** @param {string} user */
+  async #open(user) {
+    if (this.#name === null) return;
+    const name = this.#name ?? (await this.#findStorage());
+    const first = (this.device = this.#first = this.#openDevice(name));
 
-    if (user === undefined) {
-      // An offline page cannot know who uses it.
-      const [last] = [...users].sort(([, one], [, other]) => other.time - one.time);
-      [this.#id, this.#user, this.#isListed] = last ? [last[0], last[1].user, true] : [FIRST, undefined, false];
-    } else {
-      this.#user = user;
-      await this.#first.update(USERS, (users) => {
-        this.#id = idOf(users, user) ?? (users.has(FIRST) ? randomId() : FIRST);
-        return this.#entry();
-      });
-    }
-    if (this.#id !== FIRST) this.device = this.#open(this.#id);
+    // Without the list, any storage may be another user's.
+    const users = await first.read(USERS, true).catch(() => undefined);
+    if (!users) return first.disconnect();
+
+    // Otherwise the next user would take the storage, and a tab of this one could still write to it.
+    first.protect(USERS, () => (this.#isListed ? this.#entry() : new Map()));
+    first.protect(SITES, () => this.#siteRecords);
+    void first.write(SITES, this.#siteRecords);
+    if (user === ANONYMOUS && users.size === 0) return;
+
+    /** @param {Records} users */
+    const enter = (users) => {
+      this.#id = idOf(users, user) ?? (users.has(FIRST) ? randomId() : FIRST);
+      return this.#entry();
+    };
+    // The transaction may fail before it has read the list. Unlike it, a write is repeated until it succeeds.
+    enter(users);
+    if (!(await first.update(USERS, enter))) void first.write(USERS, this.#entry());
+    if (this.#id !== FIRST) this.device = this.#openDevice(name, this.#id);
+  }
+
+  async #findStorage() {
+    const [{ name, sites }, ...others] = await findStorages(this.#platform, this.#sites);
+    this.#siteRecords = sites;
+    this.leftovers = others.map(({ name }) => name);
+    return name;
+  }
+
+  /**
+   * @param {string} name
+   * @param {string} [id] that of a further user
+   */
+  #openDevice(name, id) {
+    const full = this.#platform.locate(name, id);
+    return new Device(this.#platform.open(full), full, this.#report);
   }
 
   /**
@@ -120,16 +161,16 @@ export class Owner {
       const owner = users.get(this.#id)?.user || user;
       isRefused = owner !== user || (idOf(users, user) ?? this.#id) !== this.#id;
       if (isRefused) return new Map();
-      this.#user = user;
+      this.user = user;
       return this.#entry();
     });
     // Without a working storage, the client still has one user.
-    if (!isRefused) this.#user = user;
+    if (!isRefused) this.user = user;
   }
 
   #entry() {
     this.#isListed = true;
-    return new Map([[this.#id, { user: this.#user, time: Date.now() }]]);
+    return new Map([[this.#id, { user: this.user, time: Date.now() }]]);
   }
 }
 
@@ -139,19 +180,4 @@ export class Owner {
  */
 function idOf(users, user) {
   return [...users].find(([, entry]) => entry.user === user)?.[0];
-}
-
-/**
- * Returns the result of a promise, or nothing after a timeout.
- *
- * @template T
- * @param {number} timeout
- * @param {Promise<T>} promise
- * @returns {Promise<T | undefined>}
- */
-function within(timeout, promise) {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, timeout, undefined);
-    void promise.then(resolve).finally(() => clearTimeout(timer));
-  });
 }

@@ -57,8 +57,8 @@ export class StateSync {
   loaded = false;
   /** True if the application has released the state, but changes still wait for the server. */
   isReleasing = false;
-  /** @type {QuipuError | undefined} */
-  error;
+  /** The server's refusal, which only another token or another change can end. @type {QuipuError | undefined} */
+  refusal;
   #context;
   #copy;
   #path;
@@ -95,7 +95,9 @@ export class StateSync {
   #unwatch;
   #isDiscarded = false;
   #sender;
-  #flags = new Observable(() => [this.loaded, this.saved, this.removed, this.error]);
+  /** @type {QuipuError | undefined} */
+  #removalError;
+  #flags = new Observable(() => [undefined, ...Object.values(this.#publicFlags())]);
 
   /**
    * @param {Context} context
@@ -112,7 +114,7 @@ export class StateSync {
     this.#defaults = new Defaults(this.replica);
 
     const { site, escalate } = context.connection;
-    this.#sender = new Task(() => (site ? this.#send() : this.#storeAgain()), escalate);
+    this.#sender = new Task(() => (site ? this.#send() : this.#storeAgain()), escalate, () => this.#changed());
     this.#sender.keepsAlive = site !== undefined;
   }
 
@@ -122,6 +124,17 @@ export class StateSync {
 
   get removed() {
     return this.#isDiscarded || (this.#remote.removed ?? false);
+  }
+
+  /** The reason why the state cannot be synchronized until the application acts. */
+  get obstacle() {
+    if (!this.removed) return this.refusal;
+    return (this.#removalError ??= new QuipuError("REMOVED", "the key was deleted; call restore() or discard()", { key: this.key }));
+  }
+
+  /** The refusal, or an error of the server that may pass. */
+  get error() {
+    return this.refusal ?? (this.saved && this.loaded ? undefined : this.#sender.error);
   }
 
   get isComplete() {
@@ -170,7 +183,7 @@ export class StateSync {
     this.#copy.release();
 
     if (this.removed) this.#context.discards.remember(this.key, this.#observation());
-    if (!this.saved && !this.#isDiscarded) this.#context.unopened?.adopt(this.key, this.#unsaved, this.error);
+    if (!this.saved && !this.#isDiscarded) this.#context.unopened?.adopt(this.key, this.#unsaved, this.refusal);
     this.#context.forget(this.key);
   }
 
@@ -187,7 +200,7 @@ export class StateSync {
 
   /** Tries again after a refusal, because a new token may have more rights. */
   retry() {
-    if (this.error) this.#exchangeSoon();
+    if (this.refusal) this.#exchangeSoon();
   }
 
   #extendReplica() {
@@ -212,20 +225,26 @@ export class StateSync {
     );
     if (taken)
       throw new TypeError(`a part cannot be named "${taken}", which is a member of every open state`);
-    for (const name of flags) Object.defineProperty(this.replica, name, { get: () => this[name] });
+    for (const name of flags) Object.defineProperty(this.replica, name, { get: () => this.#publicFlags()[name] });
     return Object.assign(this.replica, members);
   }
 
+  #publicFlags() {
+    const { loaded, removed, error } = this;
+    // After a removal, `saved` tells whether a discard would lose changes.
+    return { loaded, saved: this.saved && (removed || !this.refusal), removed, error };
+  }
+
   #changed() {
-    if (this.isReleasing && (this.saved || this.removed || this.error)) this.release();
+    if (this.isReleasing && (this.saved || this.removed || this.refusal)) this.release();
     this.#flags.check();
     this.#context.changed();
   }
 
   /** @param {QuipuError | undefined} error */
-  #setError(error) {
-    if (error?.message === this.error?.message) return;
-    this.error = error;
+  #setRefusal(error) {
+    if (error?.message === this.refusal?.message) return;
+    this.refusal = error;
     if (error) this.#context.report(error);
     this.#changed();
   }
@@ -388,7 +407,7 @@ export class StateSync {
     try {
       return this.replica.join(delta, SYNC);
     } catch (error) {
-      this.#setError(new QuipuError("WRONGTYPE", `the key holds another type (${error})`, { key: this.key }));
+      this.#setRefusal(new QuipuError("WRONGTYPE", `the key holds another type (${error})`, { key: this.key }));
       return false;
     }
   }
@@ -466,10 +485,10 @@ export class StateSync {
   /** @param {{ delta?: string, version?: string | null, error?: string }} event */
   #receive({ delta, version, error }) {
     // There is nothing to compare while neither side has the key, or this device knows of its removal.
-    const isUnused = this.loaded && this.saved && !this.error && !this.#remote.generation;
+    const isUnused = this.loaded && this.saved && !this.refusal && !this.#remote.generation;
     if (version === null && (isUnused || this.removed)) return;
 
-    if (error) this.#setError(fromReply(error, this.key));
+    if (error) this.#setRefusal(fromReply(error, this.key));
     else if (delta === undefined) this.#exchangeSoon();
     else if (this.#needsExchange || this.removed) return;
     else if (!this.#incoming) this.#accept(fromBase64(delta));
@@ -501,7 +520,7 @@ export class StateSync {
         throw error;
       }
       if (error.code === "REMOVED") this.#markRemoved(generation);
-      else this.#setError(new QuipuError(error.code, error.message, { key: this.key, status: error.status }));
+      else this.#setRefusal(new QuipuError(error.code, error.message, { key: this.key, status: error.status }));
     }
   }
 
@@ -536,7 +555,7 @@ export class StateSync {
 
   /** Fetches what this replica lacks, and then sends what the server lacks. */
   async #exchange() {
-    const earlierError = this.error;
+    const earlierRefusal = this.refusal;
     const { version, pulled } = await this.#pull();
     const markers = [...this.#unsaved];
     const foreign = [...this.#foreign];
@@ -558,7 +577,7 @@ export class StateSync {
       }
     }
     this.#confirm(markers);
-    if (this.error === earlierError) this.#setError(undefined);
+    if (this.refusal === earlierRefusal) this.#setRefusal(undefined);
   }
 
   /**

@@ -20,6 +20,8 @@ export function backoff(failures) {
 export class Task {
   /** False if Node may exit while a retry waits. */
   keepsAlive = true;
+  /** The error with which the server has answered the last step. @type {QuipuError | undefined} */
+  error;
   #step;
   #isWanted = false;
   #isRunning = false;
@@ -28,16 +30,19 @@ export class Task {
   /** The time from which the current failures count as lasting. */
   #lastingAt = 0;
   #onLasting;
+  #onChange;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer;
 
   /**
    * @param {() => Promise<unknown>} step resolves to true if work remains
    * @param {(error: unknown) => void} [onLasting] called when the server keeps responding with errors
+   * @param {() => void} [onChange] called when `error` has changed
    */
-  constructor(step, onLasting) {
+  constructor(step, onLasting, onChange) {
     this.#step = step;
     this.#onLasting = onLasting;
+    this.#onChange = onChange;
   }
 
   /** Runs the step, after the current step or backoff. */
@@ -68,6 +73,7 @@ export class Task {
         if ((await this.#step()) === true) this.#isWanted = true;
         this.#failures = 0;
         this.#lastingAt = 0;
+        this.#setError(undefined);
       } catch (error) {
         if (!this.#isStopped) this.#retryLater(error);
       }
@@ -81,12 +87,24 @@ export class Task {
     const delay = backoff(this.#failures++) + (status === 429 ? RATE_LIMIT_DELAY_MS : 0);
     this.#timer = setTimeout(() => this.wake(), delay);
     if (!this.keepsAlive) /** @type {{ unref?: () => void }} */ (this.#timer).unref?.();
+
+    // A rate limit only delays a step, and a removal is a flag of its state.
+    const isRefused = error instanceof QuipuError && (status ? error.code !== "REMOVED" : error.code === "WRONGUSER");
+    if (status !== 429) this.#setError(isRefused ? error : undefined);
     if (!status) return;
 
     const now = Date.now();
     this.#lastingAt ||= now + LASTING_MS;
     if (now < this.#lastingAt) return;
     this.#lastingAt = now + LASTING_MS;
+    if (isRefused) this.#setError(error);
     this.#onLasting?.(error);
+  }
+
+  /** @param {QuipuError | undefined} error */
+  #setError(error) {
+    if (error?.message === this.error?.message) return;
+    this.error = error;
+    this.#onChange?.();
   }
 }

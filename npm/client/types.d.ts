@@ -17,13 +17,13 @@ export interface Options {
    */
   token?: string | (() => string | Promise<string>);
   /**
-   * The user, as in the `sub` of the tokens. Without it, the client waits up to 2 s for a token to learn whose
-   * storage it opens, and then takes that of the device's last user.
+   * The user, as in the `sub` of the tokens. Without it, keys open only once a token has named the user, so a page
+   * that must start offline needs it.
    */
   user?: string;
   /**
    * The name of the IndexedDB database, or the directory in Node. `null` keeps everything in memory.
-   * The default is derived from the alphabetically first site. Further users of a device get storages beside it.
+   * By default, the client finds its storage by any site with which it was used. Further users get storages beside it.
    */
   storage?: string | null;
   /**
@@ -56,14 +56,19 @@ export interface Client {
   readonly site: string | undefined;
   /**
    * True if the server has confirmed all changes in this user's storage, also those of keys that are not open.
-   * False until the storage is read.
+   * False until the storage is read, and while there is an `error`.
    */
   readonly saved: boolean;
+  /**
+   * The reason why the server refuses a key, a change or the token, or `REMOVED` for a deleted state. A status shows
+   * this before `saved` and `online`. An unreachable site is no error.
+   */
+  readonly error: QuipuError | undefined;
   /** The keys with changes that the server has not confirmed, sorted. It is the same array until it changes. */
   readonly unsavedKeys: readonly string[];
   /** True after `close` or `erase`, also if another tab has erased the storage. Changes are no longer saved. */
   readonly closed: boolean;
-  /** Calls `listener` when one of the five properties above has changed. Returns a function that unsubscribes. */
+  /** Calls `listener` when one of the six properties above has changed. Returns a function that unsubscribes. */
   subscribe(listener: () => void): () => void;
   /** Opens a state of the library: a class such as `Cart`, or named parts such as `{ title: Text }`. */
   open<S extends Schema>(key: string, schema: S): Promise<State<S>>;
@@ -78,14 +83,17 @@ export interface Client {
    *
    * After a removal or a failed `open`, it concerns only the copy that this client has found then. Otherwise it
    * rejects with `UNSAVED` if the copy has changes that can still be saved.
+   *
+   * For a counter, a set or a hash, it drops the commands that wait for room in the key, and clears their `error`.
    */
   discard(key: string): Promise<void>;
   /** Joins the clients that are present at a key. The key need not exist. */
   presence<T = unknown>(key: string): Presence<T>;
   /**
-   * Waits until all open keys are `loaded`, their followed members have arrived, and all changes are `saved`.
+   * Waits until all open keys are `loaded`, their followed members have arrived, and no change waits.
    *
    * Rejects if an open key or a waiting change is refused, or after `timeout` milliseconds (default: 30,000).
+   * A dropped command rejects the calls that wait, or else the next one.
    */
   sync(timeout?: number): Promise<void>;
   /** Calls the `token` function again, for example after the user has got more rights. */
@@ -95,7 +103,7 @@ export interface Client {
   /**
    * Closes this user's clients in all tabs, and deletes the user's data from the device, as at a logout.
    *
-   * Rejects with `UNSAVED`, and changes nothing, if changes are not `saved`. With `force`, they are lost.
+   * Rejects with `UNSAVED`, and changes nothing, if changes wait. With `force`, they are lost.
    */
   erase(options?: { force?: boolean }): Promise<void>;
 }
@@ -116,11 +124,14 @@ export interface Handle<Value> {
   /** True once the server's value has arrived. Before that, `value` comes from this device's storage. */
   readonly loaded: boolean;
   /**
-   * True if the server has confirmed all changes made on this device. For a state without a server: if they
-   * are stored.
+   * True if the server has confirmed all changes made on this device, and does not refuse the key. For a state without
+   * a server: if they are stored.
    */
   readonly saved: boolean;
-  /** The reason why the key is not synchronized, if the server refuses it. */
+  /**
+   * The reason why the server refuses the key or a change of it. That of a dropped command stays until the key is
+   * changed again or released.
+   */
   readonly error: QuipuError | undefined;
   /** Calls `listener` after the value or a flag has changed. Returns a function that unsubscribes. */
   subscribe(listener: (value: Value) => void): () => void;
@@ -138,12 +149,12 @@ export interface ServerCounter extends Handle<number> {
 
 /** A set of strings. The value is sorted. */
 export interface ServerSet extends Handle<readonly string[]> {
-  /** True if the set has more members than the server lists: about 1,000, or none with the option `members`. */
+  /** True if the server does not list all members: with the option `members`, or beyond 20,000, which is an `error`. */
   readonly truncated: boolean;
   /** The number of all members, with the waiting commands applied. */
   readonly size: number;
-  /** In a truncated set, this begins to follow an unknown member. It is false until the server has answered. */
-  has(member: string): boolean;
+  /** In a truncated set, this begins to follow an unknown member. It is undefined until the server has answered. */
+  has(member: string): boolean | undefined;
   /** Adds a member (`SADD`). */
   add(member: string): void;
   /** Removes a member (`SREM`), also if another device adds it before the command arrives. */
@@ -151,7 +162,7 @@ export interface ServerSet extends Handle<readonly string[]> {
 }
 
 export interface ServerHash extends Handle<Readonly<Record<string, string>>> {
-  /** True if the hash has more fields than the server lists: about 1,000, or none with the option `members`. */
+  /** True if the server does not list all fields: with the option `members`, or beyond 20,000, which is an `error`. */
   readonly truncated: boolean;
   /** The number of all fields, with the waiting commands applied. */
   readonly size: number;

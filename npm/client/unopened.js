@@ -39,7 +39,7 @@ export class UnopenedStates {
   /** @param {Context} context */
   constructor(context) {
     this.#context = context;
-    this.#sender = new Task(() => this.#sendNext(), context.connection.escalate);
+    this.#sender = new Task(() => this.#sendNext(), context.connection.escalate, context.changed);
   }
 
   get saved() {
@@ -51,8 +51,14 @@ export class UnopenedStates {
   }
 
   /** The reason why a state cannot be saved, if there is one. */
-  get error() {
+  get refusal() {
     return [...this.#states.values()].find(({ isTried }) => isTried)?.error;
+  }
+
+  /** The server's last error for a state that still waits, also while that is tried again. */
+  get error() {
+    const states = [...this.#states.values()];
+    return states.find(({ error }) => error)?.error ?? (states.length > 0 ? this.#sender.error : undefined);
   }
 
   /** Finds the states with waiting changes, and from then on follows the messages of other tabs about them. */

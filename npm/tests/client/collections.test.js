@@ -6,6 +6,9 @@ import { device, eventually, network, newStorage, redis, tokenFor } from "./supp
 
 const SIZE = Number(process.env.QUIPU_MEMBERS ?? 3000);
 
+/** More entries than the server lists. */
+const UNLISTED = 25_000;
+
 const [paris] = await Site.startCluster(["paris"]);
 after(() => paris.kill());
 await redis(paris, "CONFIG", "SET", "http-max-key-size", "200mb");
@@ -63,12 +66,30 @@ for (const type of ["set", "hash"]) {
       assert.ok(bytes <= 100, `${bytes} bytes`);
     });
 
-    for (const size of [1000, 3000]) {
+    test("all 1,500 entries are listed", async (t) => {
+      await fill(type, `whole:${type}`, 1500);
+      const client = device(t, paris);
+      const all = await client[type](`whole:${type}`);
+      await client.sync();
+
+      const missing = Array.from({ length: 1500 }, (_, index) => `user${index}`).filter((member) => !has(all, member));
+      assert.deepEqual([missing, Object.keys(all.value).length, all.truncated, client.errors], [[], 1500, false, []]);
+    });
+
+    test("a list that the server cuts short is an error", async (t) => {
+      await fill(type, `cut:${type}`, UNLISTED);
+      const client = device(t, paris);
+      const some = await client[type](`cut:${type}`);
+      await assert.rejects(client.sync(), { code: "TOOMANYMEMBERS" });
+      assert.deepEqual([some.truncated, some.size, some.error?.code], [true, UNLISTED, "TOOMANYMEMBERS"]);
+    });
+
+    for (const [size, options] of [[1000], [3000, { members: [] }]]) {
       test(`a saved like among ${size} stays, also offline after a reload, until the server removes it`, async (t) => {
         const [link, storage, key] = [await network(t, paris), newStorage(), `stays:${type}:${size}`];
         await fill(type, key, size);
         const client = device(t, link, { storage });
-        const likers = await client[type](key);
+        const likers = await client[type](key, options);
         await client.sync();
 
         likers.add("ada");
@@ -79,7 +100,7 @@ for (const type of ["set", "hash"]) {
         await client.close();
 
         link.cut();
-        const later = record(await device(t, link, { storage })[type](key), "ada");
+        const later = record(await device(t, link, { storage })[type](key, options), "ada");
         await redis(paris, type === "set" ? "SREM" : "HDEL", key, "ada");
         link.isDown = false;
         await eventually(() => later, [`${size + 2} true`, `${size + 1} false`]);
@@ -114,7 +135,7 @@ describe("followed members", () => {
     const client = device(t, paris);
     const likers = await client.set("asked", { members: [] });
     await client.sync();
-    assert.equal(likers.has("user2999"), false);
+    assert.equal(likers.has("user2999"), undefined);
     await client.sync();
     assert.deepEqual([likers.has("user2999"), likers.value, client.errors], [true, ["user2999"], []]);
 
@@ -152,12 +173,12 @@ describe("followed members", () => {
     t.after(() => redis(paris, "ACL", "SETUSER", "default", "+scard"));
     const client = device(t, paris);
     const likers = await client.set("uncounted");
-    await client.sync();
+    await assert.rejects(client.sync(), { code: "TOOMANYMEMBERS" });
 
     likers.add("ada");
-    await client.sync();
+    await eventually(() => client.unsavedKeys, []);
     await redis(paris, "SREM", "uncounted", "user0");
-    await eventually(() => [likers.has("user0"), likers.has("user1"), likers.has("ada")], [false, true, true]);
+    await eventually(() => [likers.has("user0"), likers.has("user1"), likers.has("ada")], [undefined, true, true]);
   });
 
   test("the client and the server refuse too many", async (t) => {

@@ -16,8 +16,8 @@ const codes = (client) => client.errors.map((error) => error.code);
 const stored = async (site, key) => JSON.parse((await redis(site, "QUIPU.STATE", "GET", key)) || "null");
 
 /** Starts sites for one test. */
-async function cluster(t, ...names) {
-  const sites = await Site.startCluster(names);
+async function cluster(t, names, settings) {
+  const sites = await Site.startCluster(names, [], settings);
   t.after(() => Promise.all(sites.map((site) => site.kill())));
   return sites;
 }
@@ -91,7 +91,7 @@ describe("cost", { concurrency: true }, () => {
 
 describe("lasting failures", { concurrency: true }, () => {
   test("a site that is out of memory is reported, and left", async (t) => {
-    const [home, full] = await cluster(t, "home", "full");
+    const [home, full] = await cluster(t, ["home", "full"], ["--merge", "cart"]);
     const client = device(t, [full, home]);
     const cart = await client.open("cart", Cart);
     await client.sync();
@@ -102,8 +102,8 @@ describe("lasting failures", { concurrency: true }, () => {
     assert.deepEqual([codes(client), client.site], [["OOM"], home.url]);
   });
 
-  test("a home that is down is reported, and holds up no state", async (t) => {
-    const [home, other] = await cluster(t, "home", "other");
+  test("a home that is down is reported, and holds up no state that merges", async (t) => {
+    const [home, other] = await cluster(t, ["home", "other"], ["--merge", "cart", "likes"]);
     const client = device(t, other);
     const [likes, cart] = [await client.counter("likes"), await client.open("cart", Cart)];
     await client.sync();
@@ -119,8 +119,24 @@ describe("lasting failures", { concurrency: true }, () => {
     assert.equal(await redis(home, "GET", "likes"), "1");
   });
 
+  test("changes of strong keys wait for the home, and the status says why", async (t) => {
+    const [home, other] = await cluster(t, ["home", "other"]);
+    const client = device(t, other);
+    const [likes, cart] = [await client.counter("likes"), await client.open("cart", Cart)];
+    await client.sync();
+
+    await home.kill();
+    likes.add();
+    cart.add("milk");
+    await eventually(() => [client, likes, cart].map(({ saved, error }) => [saved, error?.status]), Array(3).fill([false, 503]));
+
+    await home.start();
+    await eventually(() => [client, likes, cart].map(({ saved, error }) => [saved, error]), Array(3).fill([true, undefined]));
+    assert.deepEqual([await redis(home, "GET", "likes"), (await stored(home, "cart")).lines[0].quantity], ["1", 1]);
+  });
+
   test("a site that cannot read a key is reported, and left", async (t) => {
-    const [home, busy] = await cluster(t, "home", "busy");
+    const [home, busy] = await cluster(t, ["home", "busy"], ["--merge", "large"]);
     await redis(busy, "CONFIG", "SET", "busy-reply-threshold", "10");
     const client = device(t, [busy, home]);
     await client.counter("first");
@@ -204,7 +220,7 @@ describe("lasting failures", { concurrency: true }, () => {
 
 describe("a server that is restored from a backup", { concurrency: true }, () => {
   test("gets the recent likes again", async (t) => {
-    const [site] = await cluster(t, "restored");
+    const [site] = await cluster(t, ["restored"]);
     const client = device(t, site);
     const likes = await client.counter("likes");
     likes.add(1);
@@ -220,7 +236,7 @@ describe("a server that is restored from a backup", { concurrency: true }, () =>
   });
 
   test("brings a removed state back, but another state under its key does not", async (t) => {
-    const [site] = await cluster(t, "restored");
+    const [site] = await cluster(t, ["restored"]);
     const client = device(t, site);
     const note = await client.open("note", Text);
     note.insert(0, "precious");

@@ -1,11 +1,11 @@
 // What `saved` covers, and whose a storage is. These tests need the built package.
 import assert from "node:assert/strict";
-import { existsSync, readFileSync, readdirSync, rmSync, statSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { GSet, Text } from "quipu-crdt";
-import { Site } from "../../../examples/launcher/site.js";
+import { PASSWORD, Site } from "../../../examples/launcher/site.js";
 import { device, eventually, network, newStorage, redis, tokenFor } from "./support.js";
 
 const [paris] = await Site.startCluster(["paris"]);
@@ -140,19 +140,81 @@ describe("users", { concurrency: true }, () => {
     assert.deepEqual([await stored("diary"), await redis(paris, "GET", "ada's likes")], ["secret", "1"]);
   });
 
-  test("without a token, a page has the storage of the named user, or else of the last one", async (t) => {
+  test("without a token, a page has the storage of the named user", async (t) => {
     const storage = newStorage();
     const token = () => Promise.reject(new Error("offline"));
     for (const user of ["ada", "bob"]) {
       await offline(t, { storage, token, user }, async (client) => (await client.open("name", Text)).insert(0, user));
-      await sleep(2);
     }
 
-    for (const [user, expected] of [[undefined, "bob"], ["ada", "ada"], ["cem", ""]]) {
+    for (const [user, expected] of [["ada", "ada"], ["cem", ""]]) {
       await offline(t, { storage, token, user }, async (client) => {
         assert.equal((await client.open("name", Text)).value, expected);
       });
     }
+  });
+
+  for (const [name, early, code] of [
+    ["is slow", (token) => sleep(2500, token)],
+    ["fails", () => Promise.reject(new Error("offline")), "TOKEN"],
+    ["is an error page", () => "Bad Gateway", "WRONGPASS"],
+    ["is empty", () => "", "HTTP"],
+  ]) {
+    test(`no key opens while the token ${name}`, async (t) => {
+      const [storage, key] = [newStorage(), `diary that ${name}`];
+      await offline(t, { storage, token: as("ada") }, async (ada) => (await ada.open(key, Text)).insert(0, "Ada's"));
+
+      let token = early;
+      const client = device(t, paris, { storage, token: () => token(as("bob")) });
+      let text;
+      void client.open(key, Text).then((opened) => (text = opened));
+      await assert.rejects(client.sync(2200), { code: "TIMEOUT" });
+      if (code) await eventually(() => [codes(client)[0], text, client.saved], [code, undefined, false]);
+
+      token = (valid) => valid;
+      client.refreshToken();
+      await eventually(() => text?.value, "");
+      text.insert(0, "Bob's");
+      await client.sync();
+      assert.equal(await stored(key), "Bob's");
+    });
+  }
+
+  test("a client without a user can close, and erases nothing", async (t) => {
+    const storage = newStorage();
+    await offline(t, { storage, token: as("ada") }, async (ada) => (await ada.counter("not erased")).add());
+
+    const client = device(t, paris, { storage, token: () => Promise.reject(new Error("logged out")) });
+    const opening = assert.rejects(client.counter("not erased"), { code: "CLOSED" });
+    await assert.rejects(client.erase({ force: true }), { code: "TOKEN" });
+    await client.close();
+    await opening;
+
+    await device(t, paris, { storage, token: as("ada") }).sync();
+    assert.equal(await redis(paris, "GET", "not erased"), "1");
+  });
+
+  test("a password has a storage of its own", async (t) => {
+    const storage = newStorage();
+    await offline(t, { storage, token: PASSWORD }, async (admin) => (await admin.counter("admin's")).add());
+    await offline(t, { storage, token: as("ada") }, async (ada) => {
+      assert.equal((await ada.counter("admin's")).value, 0);
+      (await ada.counter("not the admin's")).add();
+    });
+
+    await device(t, paris, { storage, token: async () => PASSWORD }).sync();
+    assert.equal(await redis(paris, "MGET", "admin's", "not the admin's"), "1");
+  });
+
+  test("an unreadable list of users opens no storage", async (t) => {
+    const storage = newStorage();
+    await offline(t, { storage, token: as("ada") }, async (ada) => (await ada.open("unlisted", Text)).insert(0, "Ada's"));
+    for (const path of files(storage)) if (path.endsWith("first")) writeFileSync(path, "damaged");
+
+    const client = device(t, paris, { storage, token: as("bob") });
+    assert.equal((await client.open("unlisted", Text)).value, "");
+    await client.sync();
+    assert.deepEqual([await stored("unlisted"), codes(client)], [null, ["STORAGE"]]);
   });
 
   test("changes wait while the token is another user's", async (t) => {

@@ -15,4 +15,5 @@ await import("./keys.test.js");
 await import("./collections.test.js");
 await import("./states.test.js");
 await import("./device.test.js");
+await import("./status.test.js");
 await import("./connection.test.js");

@@ -15,6 +15,13 @@ after(() => Promise.all([paris.kill(), tokyo.kill()]));
 
 const codes = (client) => client.errors.map((error) => error.code);
 
+/** Makes the commands in a storage older. */
+function age(storage, days) {
+  const earlier = (time) => time && time - days * 86_400_000;
+  const older = ([id, entry]) => [id, { ...entry, time: earlier(entry.time), sentAt: earlier(entry.sentAt) }];
+  return new DirectoryStorage(storage).update("outbox", (records) => new Map([...records].map(older)));
+}
+
 describe("keys of the server", { concurrency: true }, () => {
   test("two sites and redis-cli share a counter, a set and a hash", async (t) => {
     const open = (client) =>
@@ -191,7 +198,7 @@ describe("keys of the server", { concurrency: true }, () => {
   });
 
   test("a like stays through a killed home and a site that lags", async (t) => {
-    const [home, other] = await Site.startCluster(["home", "other"]);
+    const [home, other] = await Site.startCluster(["home", "other"], [], ["--merge", "likes"]);
     t.after(() => Promise.all([home.kill(), other.kill()]));
     await other.kill();
     const client = device(t, [home, other]);
@@ -226,6 +233,38 @@ describe("keys of the server", { concurrency: true }, () => {
     assert.deepEqual([theirs.value, codes(client), await redis(paris, "GET", "mine")], [0, ["NOPERM"], "1"]);
   });
 
+  test("an increment that was never sent waits for any time", async (t) => {
+    const [link, storage] = [await network(t, paris), newStorage()];
+    link.cut();
+    const client = device(t, link, { storage });
+    (await client.counter("patient")).add(3);
+    await assert.rejects(client.sync(500), { code: "TIMEOUT" });
+    await client.close();
+    await age(storage, 400);
+
+    await device(t, paris, { storage }).sync();
+    assert.equal(await redis(paris, "GET", "patient"), "3");
+  });
+
+  test("of the commands that were sent a month ago without a reply, only increments are not repeated", async (t) => {
+    const [link, storage] = [await network(t, paris), newStorage()];
+    link.cut();
+    const first = device(t, link, { storage });
+    (await first.counter("doubtful")).add();
+    (await first.set("doubtful tags")).add("tea");
+    let isSent = false;
+    link.lose = () => ((isSent = true), "request");
+    link.isDown = false;
+    await eventually(() => isSent);
+    await first.close();
+    await age(storage, 30);
+
+    const client = device(t, paris, { storage });
+    await assert.rejects(client.sync(), { code: "TOOOLD", key: "doubtful" });
+    await client.sync();
+    assert.deepEqual([await redis(paris, "GET", "doubtful"), await redis(paris, "SMEMBERS", "doubtful tags")], ["", "tea"]);
+  });
+
   test("a refusal is reported although the reply that had it was lost", async (t) => {
     const link = await network(t, paris);
     const client = device(t, link, { token: tokenFor({ read: ["unheard"], write: ["mine"] }) });
@@ -247,14 +286,14 @@ describe("keys of the server", { concurrency: true }, () => {
     await eventually(() => [keys[1].error, keys[1].value], [undefined, 4]);
   });
 
-  test("a large set is marked as truncated, and binary entries are left out", async (t) => {
+  test("a large set is listed whole, and binary entries are left out", async (t) => {
     const script =
       "for i = 1, 3000 do redis.call('SADD', 'large', i) end redis.call('HSET', 'binary', 'a', 1, '\\255', 2, 'c', '\\254')";
     await redis(paris, "EVAL", script, "0");
     const client = device(t, paris);
     const [large, binary] = [await client.set("large"), await client.hash("binary")];
     await client.sync();
-    assert.deepEqual([large.truncated, binary.truncated, binary.value], [true, false, { a: "1" }]);
+    assert.deepEqual([large.value.length, large.truncated, binary.truncated, binary.value], [3000, false, false, { a: "1" }]);
   });
 
   test("a command that the server may have forgotten is reported, not sent", async (t) => {
@@ -351,15 +390,15 @@ describe("tokens", { concurrency: true }, () => {
   });
 
   for (const [code, invalid] of [
-    ["BADTOKEN", () => sign("x".repeat(32), {})],
+    ["BADTOKEN", () => sign("x".repeat(32), { user: "ada" })],
     ["TOKEN", () => Promise.reject(new Error("logged out"))],
   ]) {
     test(`commands wait after ${code} until there is a valid token`, async (t) => {
       let token = invalid;
-      const client = device(t, paris, { token: () => token() });
+      const client = device(t, paris, { user: "ada", token: () => token() });
       (await client.counter(code)).add();
       await eventually(() => codes(client), [code]);
-      token = tokenFor;
+      token = () => tokenFor({ user: "ada", write: ["*"] });
       await client.sync();
       assert.deepEqual([await redis(paris, "GET", code), codes(client)], ["1", [code]]);
     });

@@ -7,7 +7,7 @@ import { eventually, redis } from "./support.js";
 
 const { browser, pages, sites } = await start({
   directory: new URL("likes/", import.meta.url),
-  grant: { write: ["likes:*"] },
+  grant: { user: "visitor", write: ["likes:*"] },
 });
 const [paris, tokyo] = sites;
 

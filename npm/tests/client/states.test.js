@@ -105,6 +105,25 @@ describe("states", { concurrency: true }, () => {
     });
   }
 
+  test("the template of a text counts once, and yields to what the server has", async (t) => {
+    const start = async (key, template) => {
+      const client = device(t, paris);
+      const note = await client.open(key, { body: Text });
+      note.body.ensure(template);
+      await client.sync();
+      return note.body;
+    };
+
+    const texts = await Promise.all([start("agenda", "# Agenda"), start("agenda", "# Agenda")]);
+    texts.push(await start("agenda", "# Minutes"));
+    await eventually(async () => [...texts.map(({ value }) => value), (await stored(paris, "agenda")).body], Array(4).fill("# Agenda"));
+
+    const older = await start("no agenda", "");
+    older.insert(0, "typed");
+    await eventually(() => stored(paris, "no agenda"), { body: "typed" });
+    assert.equal((await start("no agenda", "# Agenda")).value, "typed");
+  });
+
   test("counts by key merge between sites, and a removal spares an offline increment", async (t) => {
     const link = await network(t, paris);
     const schema = { views: PnCounterMap };

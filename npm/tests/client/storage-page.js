@@ -8,7 +8,7 @@ export * from "./model/faults.js";
 /**
  * Opens a tab with a state and a counter. It stays offline, because its token never arrives.
  *
- * @param {string} storage
+ * @param {string | undefined} storage
  * @param {string[]} sites
  */
 export async function visit(storage, sites = [location.origin]) {

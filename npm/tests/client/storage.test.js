@@ -96,3 +96,17 @@ for (const [name, sites] of [["with a site", [origin]], ["without a site", []]])
     await holds(`late ${name}`, [["new"], 0]);
   });
 }
+
+test("the default storage is found after a site was added, and after the first one was dropped", async () => {
+  const shown = await page.evaluate(async () => {
+    const shown = [];
+    for (const paths of [["/b"], ["/b", "/a"], ["/a"]]) {
+      const { client, likes } = await visit(undefined, paths);
+      likes.add();
+      shown.push(likes.value);
+      await client.close();
+    }
+    return shown;
+  });
+  assert.deepEqual(shown, [1, 2, 3]);
+});

@@ -3,6 +3,7 @@ import { connect } from "quipu-crdt/client";
 import { installServiceWorker } from "../../../../examples/launcher/offline.js";
 
 const server = connect(document.body.dataset.sites.split(","), {
+  user: "visitor",
   token: async () => (await fetch("/token")).text(),
 });
 const likes = await server.counter(`likes:${location.search}`);
