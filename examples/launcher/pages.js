@@ -13,6 +13,7 @@ import { Site, TOKEN_SECRET, listen } from "./site.js";
  * @typedef {object} Application
  * @property {URL} directory has `index.html`, `page.js` and `page.css`
  * @property {Grant | ((user: string | null) => Grant)} grant the rights of a visitor
+ * @property {string[]} [settings] further flags of each site
  */
 
 /**
@@ -63,10 +64,11 @@ async function bundle(entries, define) {
  *
  * @param {string[]} names
  * @param {string[]} pages the address of the application's server, for each site
+ * @param {string[]} settings further flags of each site
  * @returns {Promise<Deployment>}
  */
-async function direct(names, pages) {
-  const sites = await Site.startCluster(names, pages);
+async function direct(names, pages, settings) {
+  const sites = await Site.startCluster(names, pages, settings);
   const close = () => Promise.all(sites.map((site) => site.kill()));
   return { pages, urls: sites.map(({ url }) => url), sites, close };
 }
@@ -79,7 +81,7 @@ async function direct(names, pages) {
  * @param {Application} application
  * @param {typeof direct} [deploy] starts the sites
  */
-export async function serve({ directory, grant }, deploy = direct) {
+export async function serve({ directory, grant, settings = [] }, deploy = direct) {
   const html = readFileSync(new URL("index.html", directory), "utf8");
   const files = await bundle([new URL("page.js", directory), new URL("page.css", directory)]);
   const constants = { "self.FILES": JSON.stringify(["/", ...Object.keys(files)]) };
@@ -87,7 +89,7 @@ export async function serve({ directory, grant }, deploy = direct) {
   const servers = SITES.map(() => createServer());
   const addresses = (await Promise.all(servers.map(listen))).map((port) => `http://127.0.0.1:${port}`);
   const closeServers = () => servers.forEach((server) => server.close().closeAllConnections());
-  const deployment = await deploy(SITES, addresses).catch((error) => {
+  const deployment = await deploy(SITES, addresses, settings).catch((error) => {
     closeServers();
     throw error;
   });

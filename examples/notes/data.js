@@ -2,8 +2,11 @@
 import { Text } from "quipu-crdt";
 import { connect } from "quipu-crdt/client";
 
+// A real application knows its user from the login. With the name, the page starts without a token, and so offline.
+export const user = document.body.dataset.names?.startsWith("paris") ? "Ada" : "Ken";
 export const server = connect(document.body.dataset.sites?.split(",") ?? [], {
-  token: async () => (await fetch("/token")).text(),
+  user,
+  token: async () => (await fetch(`/token?user=${user}`)).text(),
 });
 
 // One state of two texts. Undo covers both, and takes back only what this page has typed.
@@ -11,15 +14,20 @@ export const note = await server.open("note:trip", { title: Text, body: Text });
 note.title.bind(/** @type {HTMLInputElement} */ (document.querySelector("input")));
 note.body.bind(/** @type {HTMLTextAreaElement} */ (document.querySelector("textarea")));
 
-// The note was deleted on the server, has expired or was evicted. Unsaved edits are only dropped if the user says so.
-const stop = note.subscribe(handleRemoval);
+// The note was deleted on the server, has expired or was evicted. Unsaved edits stay until the user answers the page's
+// question. `confirm()` would not do: in a background tab, it returns false without asking.
+const stop = server.subscribe(handleRemoval);
 handleRemoval();
 
 function handleRemoval() {
-  if (!note.removed) return;
-  if (!note.saved && confirm("The note was deleted, but has unsaved edits here. Restore it?")) return note.restore();
+  // The client no longer lists the key if the user has discarded the edits in another tab.
+  if (note.removed && !server.unsavedKeys.includes(note.key)) void discard();
+}
+
+export async function discard() {
   stop();
-  void note.discard().then(() => location.reload());
+  await note.discard();
+  location.reload();
 }
 
 // The other people at this note. Presence is not stored.

@@ -1,7 +1,5 @@
 // Login and logout. A real application also starts and ends its session here.
-import { connectAs, guestCart, server, user } from "./data.js";
-
-const DAY_MS = 24 * 60 * 60 * 1000;
+import { guestCart, server } from "./data.js";
 
 /** @param {string} name */
 export function logIn(name) {
@@ -10,7 +8,7 @@ export function logIn(name) {
 }
 
 /**
- * Deletes the user's data from this device.
+ * Deletes the user's data from this device, and reloads the page. Returns false if the user stays.
  *
  * @param {() => boolean} mayLoseChanges asks the user, if the server still lacks changes
  */
@@ -19,7 +17,7 @@ export async function logOut(mayLoseChanges) {
     await server.erase();
   } catch (error) {
     if (/** @type {{ code?: string }} */ (error).code !== "UNSAVED") throw error;
-    if (!mayLoseChanges()) return;
+    if (!mayLoseChanges()) return false;
     await server.erase({ force: true });
   }
 
@@ -27,10 +25,5 @@ export async function logOut(mayLoseChanges) {
   await guestCart.discard();
   localStorage.clear();
   location.reload();
-}
-
-// Likes from before the login may still wait in the guest's storage. After a failure, the next page load sends them.
-if (user) {
-  const guest = connectAs("guest");
-  void guest.sync(DAY_MS).catch(console.warn).finally(() => guest.close());
+  return true;
 }

@@ -3,12 +3,13 @@ import { Cart } from "quipu-crdt";
 import { connect, open } from "quipu-crdt/client";
 
 const sites = document.body.dataset.sites?.split(",") ?? [];
-export const connectAs = (/** @type {string} */ user) =>
+const connectAs = (/** @type {string} */ user) =>
   connect(sites, { user, token: async () => (await fetch(`/token?user=${user}`)).text() });
 
 // A client belongs to one user, so all tabs reload after a login or a logout. The name is stored for an offline start.
 export const user = localStorage.getItem("user");
-export const server = connectAs(user ?? "guest");
+export const guest = connectAs("guest");
+export const server = user ? connectAs(user) : guest;
 addEventListener("storage", () => localStorage.getItem("user") !== user && location.reload());
 
 // A guest's cart stays on the device. A user's devices share theirs. It is a CRDT, so a removal keeps what another device
@@ -28,5 +29,5 @@ if (user && guestCart.value.length > 0) {
   merge();
 }
 
-// All visitors share the likes. They are ordinary counters of the server.
-export const likesOf = (/** @type {string} */ product) => server.counter(`likes:${product}`);
+// All visitors share the likes. They are ordinary counters of the server, and stay in the guest's storage across a login.
+export const likesOf = (/** @type {string} */ product) => guest.counter(`likes:${product}`);

@@ -2,7 +2,7 @@
 // `subscribe`.
 import { find, frame } from "../launcher/frame.js";
 import { logIn, logOut } from "./account.js";
-import { cart, likesOf, server, user } from "./data.js";
+import { cart, guest, likesOf, server, user } from "./data.js";
 import { handleRemoval } from "./removal.js";
 
 const PRODUCTS = [
@@ -69,21 +69,49 @@ function showCart() {
   find("#total").textContent = price(total);
   find("#order").hidden = !user || total === 0;
   find("#waiting").hidden = cart.orders.length === 0;
+  if (total > 0) find("#ordered").hidden = true;
+}
+
+function order() {
+  const goods = PRODUCTS.filter(({ id }) => cart.quantity(id) > 0).map(({ id, name }) => `${cart.quantity(id)} ${name}`);
+  cart.checkout();
+  find("#ordered").textContent = `Thank you. You have ordered ${goods.join(", ")}.`;
+  find("#ordered").hidden = false;
+}
+
+/** The first click of a double click can remove a line, which moves another button under the pointer. */
+function ignoreStrayClicks() {
+  /** @type {Element | null} */
+  let first = null;
+  /** @param {MouseEvent} event */
+  const check = (event) => {
+    const button = /** @type {Element} */ (event.target).closest("button");
+    if (event.detail < 2) first = button;
+    else if (button !== first) event.stopPropagation();
+  };
+  addEventListener("click", check, { capture: true });
 }
 
 function showAccount() {
   const askToLose = () => confirm("Some changes have not reached the shop yet. Log out, and lose them?");
   find("aside h2").textContent = user ? "Ada’s cart" : "Your cart";
   find("#guest").hidden = user !== null;
-  find("#account").textContent = user ? "Log out" : "Log in as Ada";
-  find("#account").onclick = () => (user ? logOut(askToLose) : logIn("ada"));
-  find("#account").hidden = false;
+
+  const button = /** @type {HTMLButtonElement} */ (find("#account"));
+  button.textContent = user ? "Log out" : "Log in as Ada";
+  button.hidden = false;
+  button.onclick = async () => {
+    if (!user) return logIn("ada");
+    button.disabled = true;
+    button.disabled = await logOut(askToLose);
+  };
 }
 
 if (user) handleRemoval();
-frame(server);
+frame(server, guest);
+ignoreStrayClicks();
 showAccount();
-find("#order").onclick = () => cart.checkout();
+find("#order").onclick = order;
 cart.subscribe(showCart);
 showCart();
 await Promise.all(PRODUCTS.map(showProduct));

@@ -4,21 +4,26 @@ import { sign } from "../../npm/client/token.js";
 import { Cart } from "../../npm/dist/index.js";
 import { TOKEN_SECRET } from "../launcher/site.js";
 
-/** @import { CartLine } from "../../npm/dist/index.js" */
+/** @import { CartLine, CartOrder } from "../../npm/dist/index.js" */
 
 const KEY = "cart:ada";
 
 /**
- * Ships Ada's orders as they arrive, until the returned client is closed.
+ * Ships Ada's orders as they arrive, until the result is closed.
  *
  * @param {string[]} sites
  * @param {(order: string, lines: CartLine[]) => void} ship queues a parcel, with no lines for a duplicate. A real shop
  *   stores it, and repeats `fulfil` after a crash: see "Orders" in docs/reference/library.md.
+ * @param {string | null} [storage] the directory for the record of shipments; without one, it lasts until the process ends
  */
-export async function openWarehouse(sites, ship) {
+export async function openWarehouse(sites, ship, storage = null) {
   const user = "warehouse";
   const token = () => sign(TOKEN_SECRET, { user, write: [KEY] });
   const server = connect(sites, { user, token, storage: null });
+
+  // The server can lose the cart with its receipts. So the warehouse decides in a copy of its own, which is never deleted.
+  const records = connect([], { storage });
+  const shipped = await records.open(`shipped:${KEY}`, Cart);
 
   async function follow() {
     const cart = await server.open(KEY, Cart);
@@ -30,11 +35,19 @@ export async function openWarehouse(sites, ship) {
         return;
       }
 
-      // `due` leaves out what another device has ordered too, even if that order was closed long ago.
       while (cart.orders.length > 0) {
-        const [order] = cart.orders;
-        ship(order.id, order.due);
-        cart.fulfil(order);
+        shipped.join(cart.encode());
+        const [{ id }] = cart.orders;
+        const order = shipped.orders.find((/** @type {CartOrder} */ open) => open.id === id);
+
+        if (order) {
+          // `due` leaves out what another device has ordered too, even if that order was closed long ago.
+          ship(id, order.due);
+          cart.join(shipped.fulfil(order));
+        } else {
+          // A device has restored an order that was shipped before.
+          cart.cancel(id);
+        }
       }
     }
 
@@ -43,5 +56,5 @@ export async function openWarehouse(sites, ship) {
   }
 
   await follow();
-  return server;
+  return { close: () => Promise.all([server.close(), records.close()]) };
 }

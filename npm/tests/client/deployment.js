@@ -22,7 +22,7 @@ export const CONFIGURATIONS = {
 };
 
 /** Returns a deployment for the launcher's `serve`. Its `requests` lists the status and path of nginx's finished requests. */
-export const behindNginx = (configuration) => async (names, applications) => {
+export const behindNginx = (configuration) => async (names, applications, settings) => {
   const [natsPort, ...proxyPorts] = await freePorts(1 + names.length);
   const pages = proxyPorts.map((port) => `http://127.0.0.1:${port}`);
   const natsFlags = ["--addr", "127.0.0.1", "--port", natsPort, "--jetstream", "--store_dir", newStorage()];
@@ -36,7 +36,7 @@ export const behindNginx = (configuration) => async (names, applications) => {
 
   try {
     for (const [index, name] of names.entries()) {
-      const flags = ["--cores", `${CORES}`, "--shared-log", `nats://127.0.0.1:${natsPort}`, ...pages.flatMap((page) => ["--http-origin", page])];
+      const flags = [...settings, "--cores", `${CORES}`, "--shared-log", `nats://127.0.0.1:${natsPort}`, ...pages.flatMap((page) => ["--http-origin", page])];
       const [port] = await freePorts(2 * CORES);
       // A process forwards to a holder on its own host, which must not be the other site.
       const site = new Site(name, port, port + CORES, [...flags, "--announce", `${["127.0.0.1", "localhost"][index]}:${port}`]);

@@ -1,9 +1,10 @@
 // `examples/notes` in two browsers at two sites. This test needs the built package.
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { test } from "node:test";
 import { application } from "../../../examples/notes/server.js";
 import { codeLines } from "../../bench/browsers/lines.js";
-import { notes, status } from "./examples.js";
+import { click, notes, status } from "./examples.js";
 import { loseNextReply, profile, start, tab } from "./pages.js";
 import { eventually, redis } from "./support.js";
 
@@ -11,6 +12,17 @@ const { browser, pages, sites } = await start(application);
 const [paris, tokyo] = sites;
 
 const { peers, shown, stored, type } = notes;
+
+const titleOf = (page) => page.evaluate(() => document.querySelector("input:enabled")?.value).catch(() => "reloading");
+
+/** Types into the title while the note is deleted, and waits for the page's question. */
+async function editDuringRemoval(page, text) {
+  await page.context().setOffline(true);
+  await type(page, "input", "End", text);
+  await redis(paris, "DEL", "note:trip");
+  await page.context().setOffline(false);
+  await eventually(() => page.locator("#removed").isVisible());
+}
 
 test("the data code has at most 30 lines", () =>
   assert.ok(codeLines(new URL("data.js", application.directory)) <= 30));
@@ -86,18 +98,44 @@ test("two offline tabs keep each other's keystrokes through a compaction", async
 test("a deleted note returns only if it has unsaved edits, and the user agrees", async (t) => {
   const ada = await tab(await profile(t, browser), pages[0]);
   const remove = () => redis(paris, "DEL", "note:trip");
-  const title = () => ada.evaluate(() => document.querySelector("input:enabled")?.value).catch(() => "reloading");
   await type(ada, "input", "Control+a", "Old");
   await eventually(async () => [(await stored(paris))?.title, await status(ada)], ["Old", "Saved at paris"]);
 
-  await ada.context().setOffline(true);
-  await type(ada, "input", "End", "!");
-  await remove();
-  ada.once("dialog", (dialog) => dialog.accept());
-  await ada.context().setOffline(false);
+  await editDuringRemoval(ada, "!");
+  await click(ada, "Restore the note");
   await eventually(async () => [(await stored(paris))?.title, await status(ada)], ["Old!", "Saved at paris"]);
+  assert.ok(await ada.locator("#removed").isHidden());
 
   await remove();
-  await eventually(title, "");
+  await eventually(() => titleOf(ada), "");
   assert.equal(await redis(paris, "EXISTS", "note:trip"), "0");
+});
+
+test("the question about a deleted note survives a reload, and one answer serves all tabs", async (t) => {
+  const context = await profile(t, browser);
+  const tabs = [await tab(context, pages[0]), await tab(context, pages[0])];
+  await type(tabs[0], "input", "Control+a", "Kept");
+  await eventually(async () => [(await stored(paris))?.title, await status(tabs[0])], ["Kept", "Saved at paris"]);
+
+  await editDuringRemoval(tabs[0], "?");
+  await tabs[0].reload();
+  const state = async (page) => [await titleOf(page), await status(page), await page.locator("#removed").isVisible()];
+  for (const page of tabs) await eventually(() => state(page), ["Kept?", "Refused: note:trip was deleted on the server", true]);
+
+  await click(tabs[1], "Discard my edits");
+  for (const page of tabs) await eventually(() => titleOf(page), "");
+  assert.equal(await redis(paris, "EXISTS", "note:trip"), "0");
+});
+
+test("the status shows that a note is too large, until it fits again", async (t) => {
+  const ada = await tab(await profile(t, browser), pages[0]);
+  await eventually(() => status(ada), "Saved at paris");
+  await ada.locator("textarea").evaluate((field, text) => {
+    field.value = text;
+    field.dispatchEvent(new InputEvent("input"));
+  }, randomBytes(1_200_000).toString("base64").replace(/.{70}/g, "$& "));
+  await eventually(() => status(ada), "Refused: note:trip is too large for the server");
+
+  await click(ada, "Undo");
+  await eventually(() => status(ada), "Saved at paris");
 });

@@ -1,12 +1,13 @@
 // `examples/shop` in two browsers at two sites. This test needs the built package.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Cart } from "quipu-crdt";
 import { application } from "../../../examples/shop/server.js";
 import { openWarehouse } from "../../../examples/shop/warehouse.js";
 import { codeLines } from "../../bench/browsers/lines.js";
 import { click, shop, status } from "./examples.js";
 import { loseNextReply, profile, start, tab } from "./pages.js";
-import { eventually, redis } from "./support.js";
+import { device, eventually, newStorage, redis } from "./support.js";
 
 const { browser, pages, sites } = await start(application);
 const [paris, tokyo] = sites;
@@ -160,23 +161,95 @@ for (const command of [["DEL", "cart:ada"], ["PEXPIRE", "cart:ada", "1"]]) {
   });
 }
 
-test("the warehouse ships a tea once, although an offline device has ordered it too", async (t) => {
-  const { phone, laptop, everywhere } = await devices(t);
-  await shop.logIn(phone);
+for (const isDeleted of [false, true]) {
+  const event = isDeleted ? ", the cart was deleted and the warehouse has restarted" : "";
+  test(`the warehouse ships a tea once, although an offline device has ordered it too${event}`, async (t) => {
+    const { phone, laptop, everywhere } = await devices(t);
+    await shop.logIn(phone);
 
-  /** @type {string[][]} */
+    /** @type {string[][]} */
+    const parcels = [];
+    const storage = newStorage();
+    const open = () => openWarehouse([paris.url], (_, lines) => parcels.push(lines.map(({ product }) => product)), storage);
+    let warehouse = await open();
+    t.after(() => warehouse.close());
+
+    await click(phone, "Add Assam");
+    await everywhere("0", { assam: 1 });
+    await eventually(() => status(phone), "Saved at paris");
+    await phone.context().setOffline(true);
+    for (const button of ["Add Mint", "Order"]) await click(phone, button);
+    assert.equal(await phone.locator("#ordered:visible").textContent(), "Thank you. You have ordered 1 Assam, 1 Mint.");
+    await click(laptop, "Order");
+    await eventually(async () => [parcels, await laptop.locator("#waiting").isHidden()], [[["assam"]], true]);
+
+    if (isDeleted) {
+      await warehouse.close();
+      await redis(paris, "DEL", "cart:ada");
+      warehouse = await open();
+    }
+    await phone.context().setOffline(false);
+    await eventually(() => parcels, [["assam"], ["mint"]]);
+    await eventually(() => phone.locator("#waiting").isHidden(), true);
+
+    // A further tea is a new purchase.
+    for (const button of ["Add Assam", "Order"]) await click(phone, button);
+    await eventually(() => parcels, [["assam"], ["mint"], ["assam"]]);
+  });
+}
+
+test("the warehouse closes a shipped order that a device restores, and ships nothing", async (t) => {
+  await redis(paris, "DEL", "cart:ada");
+  const client = device(t, paris);
+  const cart = await client.open("cart:ada", Cart);
+  cart.add("assam");
+  cart.checkout();
+  const ordered = cart.encode();
+
   const parcels = [];
-  const warehouse = await openWarehouse([paris.url], (_, lines) => parcels.push(lines.map(({ product }) => product)));
+  const warehouse = await openWarehouse([paris.url], (order) => parcels.push(order));
   t.after(() => warehouse.close());
+  await eventually(() => cart.orders, []);
 
-  await click(phone, "Add Assam");
-  await everywhere("0", { assam: 1 });
+  await redis(paris, "DEL", "cart:ada");
+  const restored = await device(t, paris).open("cart:ada", Cart);
+  restored.join(ordered);
+  await eventually(() => [restored.orders, parcels.length], [[], 1]);
+});
+
+test("the status shows a refusal while it lasts", async (t) => {
+  const { laptop } = await devices(t);
+  await redis(paris, "SET", "cart:ada", "hello");
+  await eventually(() => status(laptop), "Refused: cart:ada holds other data on the server");
+  await redis(paris, "DEL", "cart:ada");
+  await eventually(() => status(laptop), "Saved at tokyo");
+});
+
+test("the likes stay through a first login without a network", async (t) => {
+  const { phone } = await devices(t);
+  await redis(paris, "SET", "likes:sencha", "7");
+  await eventually(() => shown(phone), ["7", {}]);
   await phone.context().setOffline(true);
-  for (const button of ["Add Mint", "Order"]) await click(phone, button);
-  await click(laptop, "Order");
-  await eventually(() => parcels, [["assam"]]);
+  await shop.logIn(phone);
+  await eventually(() => shown(phone), ["7", {}]);
+});
 
-  await phone.context().setOffline(false);
-  await eventually(() => parcels, [["assam"], ["mint"]]);
-  await eventually(() => phone.locator("#waiting").isHidden(), true);
+test("a double click removes one line and logs out once, and a phone shows the total of six teas", async (t) => {
+  const { laptop } = await devices(t);
+  for (const button of await laptop.locator("#products .add").all()) await button.click();
+
+  await laptop.getByRole("button", { name: "Remove Assam" }).dblclick();
+  await laptop.getByRole("button", { name: "Add Assam" }).dblclick();
+  assert.deepEqual(Object.values((await shown(laptop))[1]), [1, 2, 1, 1, 1, 1]);
+
+  await laptop.setViewportSize({ width: 390, height: 664 });
+  const isOnTop = (element) => {
+    const { x, y, width, height } = element.getBoundingClientRect();
+    return document.elementFromPoint(x + width / 2, y + height - 2) === element;
+  };
+  for (const id of ["#total", "#order"]) assert.ok(await laptop.locator(id).evaluate(isOnTop), id);
+
+  await eventually(() => status(laptop), "Saved at tokyo");
+  await laptop.getByRole("button", { name: "Log out" }).dblclick();
+  await shop.belongsTo(laptop, "Your cart");
 });
