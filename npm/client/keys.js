@@ -52,9 +52,8 @@ export class ServerKey {
   /** @type {(() => void) | undefined} */
   #unwatch;
   /** Stores the latest snapshot, and skips those that arrive during a write. */
-  #writer = new Task(async () => {
-    await this.#context.device.write(this.#group, [["snapshot", this.#snapshot]], this.#snapshot);
-  });
+  #writer = new Task(() => this.#store());
+  #isStored = true;
   #observable = new Observable(() => [this.value, this.loaded, this.saved, this.error, this.truncated, this.size]);
   subscribe = this.#observable.subscribe;
 
@@ -119,6 +118,7 @@ export class ServerKey {
     if (!this.#unwatch || !this.#context.dropHolder(this.key)) return;
     this.#unwatch();
     this.#unwatch = undefined;
+    void this.#store();
     this.#context.device.release(this.#group);
     this.#outbox.refusals.forget(this.key);
     this.#context.forget(this.key);
@@ -254,8 +254,15 @@ export class ServerKey {
     this.#stream = stream;
     this.loaded = true;
     this.#setObstacle(this.shortcoming());
+    this.#isStored = false;
     this.#writer.schedule();
     this.refresh();
+  }
+
+  async #store() {
+    if (this.#isStored) return;
+    this.#isStored = true;
+    await this.#context.device.write(this.#group, [["snapshot", this.#snapshot]], this.#snapshot);
   }
 
   /** @param {string | undefined} reply */
