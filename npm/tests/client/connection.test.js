@@ -136,7 +136,7 @@ describe("lasting failures", { concurrency: true }, () => {
   });
 
   test("a site that cannot read a key is reported, and left", async (t) => {
-    const [home, busy] = await cluster(t, ["home", "busy"], ["--merge", "large"]);
+    const [home, busy] = await cluster(t, ["home", "busy"], ["--merge", "large", "first", "second"]);
     await redis(busy, "CONFIG", "SET", "busy-reply-threshold", "10");
     const client = device(t, [busy, home]);
     await client.counter("first");
