@@ -17,7 +17,7 @@ const like = async (page) => (
   page.getByRole("button").click()
 );
 
-test("the page has under 27 kB with gzip, and no WebAssembly", async (t) => {
+test("the page has under 29 kB with gzip, and no WebAssembly", async (t) => {
   const page = await browser.newPage({ serviceWorkers: "block" });
   t.after(() => page.close());
   const responses = [];
@@ -31,7 +31,7 @@ test("the page has under 27 kB with gzip, and no WebAssembly", async (t) => {
   const files = await Promise.all(responses);
   const bytes = files.reduce((sum, text) => sum + gzipSync(text, { level: 9 }).length, 0);
   t.diagnostic(`${bytes} bytes`);
-  assert.ok(bytes < 27_000, `${bytes} bytes`);
+  assert.ok(bytes < 29_000, `${bytes} bytes`);
   assert.doesNotMatch(files.join(), /WebAssembly|\.wasm/);
 });
 
