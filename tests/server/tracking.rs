@@ -361,3 +361,29 @@ fn an_invalidation_never_overtakes_the_reply_that_it_outdates() {
     }
     assert_eq!(seen[0], "_");
 }
+
+#[test]
+fn a_blocked_client_gets_messages_and_invalidations() {
+    let paris = Site::start("paris", "");
+    let tokyo = Site::join("tokyo", &paris);
+    tokyo.until_member();
+
+    for site in [&paris, &tokyo] {
+        for blocking in ["BLPOP jobs 0", "XREAD BLOCK 0 STREAMS log $"] {
+            let (mut worker, mut writer) = (tracking_client(site, ""), site.client());
+            worker.call("SUBSCRIBE stop");
+            worker.call("GET price");
+            assert!(site.info("tracking_total_keys") > 0);
+            worker.send(format!("{blocking}\r\n").as_bytes());
+            writer.until("INFO clients", |info| info.contains("blocked_clients:1"));
+
+            writer.call("INCR price");
+            assert_eq!(worker.reply(), ">[\"invalidate\" *[\"price\"]]");
+            writer.call("PUBLISH stop now");
+            assert_eq!(worker.reply(), ">[\"message\" \"stop\" \"now\"]");
+
+            drop(worker);
+            writer.until("INFO clients", |info| info.contains("blocked_clients:0"));
+        }
+    }
+}

@@ -9,6 +9,7 @@ mod tokens;
 use std::fs::File;
 use std::future::pending;
 use std::io::{self, Read};
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -227,10 +228,7 @@ impl<'a> Connection<'a> {
             self.session.client().set_idle(false);
 
             if let Some(message) = message {
-                if !self.deliver(&message) {
-                    return Ok(ConnectionEnd::Left);
-                }
-                self.send_all().await?;
+                self.send_push(&message).await?;
             }
         }
         // The client may still read.
@@ -238,9 +236,8 @@ impl<'a> Connection<'a> {
         Ok(ConnectionEnd::Left)
     }
 
-    /// Moves a push message and those queued behind it to the output buffer. Returns false if they exceed the client's
-    /// output limit.
-    fn deliver(&mut self, message: &Push) -> bool {
+    /// Sends a push message and those queued behind it. Fails if they exceed the client's output limit.
+    async fn send_push(&mut self, message: &Push) -> io::Result<()> {
         let session = &mut *self.session;
         let limit = session
             .client()
@@ -250,10 +247,24 @@ impl<'a> Connection<'a> {
 
         if session.out().is_full() {
             session.client().buffers.set_over_output_limit(true);
-            return false;
+            return Err(io::ErrorKind::ConnectionAborted.into());
         }
         self.outgoing.append(&mut session.out().bytes);
-        true
+        self.send_all().await
+    }
+
+    /// Waits for a future, and sends push messages meanwhile. Fails if the client disconnects.
+    async fn wait_for<T>(&mut self, future: impl Future<Output = T>) -> io::Result<T> {
+        let mut future = pin!(future);
+        loop {
+            tokio::select! {
+                biased;
+                // Check for a disconnect first, so that a client that has left pops no element.
+                error = self.input.disconnected() => return Err(error),
+                result = &mut future => return Ok(result),
+                Some(message) = self.session.next_message() => self.send_push(&message).await?,
+            }
+        }
     }
 
     /// Executes all complete commands in the input, and waits wherever one of them must. Returns the minimum input
@@ -382,8 +393,8 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Sends the pending replies, and then waits for the result of a forwarded command or for more input. It reads at
-    /// most about [`MAX_READ_AHEAD`] bytes beyond the length `needed`.
+    /// Sends the pending replies, and then waits for the result of a forwarded command, more input or a push message.
+    /// It reads at most about [`MAX_READ_AHEAD`] bytes beyond the length `needed`.
     async fn wait_for_home(&mut self, needed: usize) -> io::Result<()> {
         self.send_all().await?;
         if !self.session.can_collect(&self.server.borrow()) {
@@ -395,6 +406,7 @@ impl<'a> Connection<'a> {
             // The commands of a client that has left still run, as in Redis.
             read = self.input.read(needed), if may_read => if read? == 0 { self.session.on_client_left(); },
             () = client.woken() => {}
+            Some(message) = self.session.next_message() => self.send_push(&message).await?,
             }
         }
 
@@ -415,7 +427,7 @@ impl<'a> Connection<'a> {
         if was_backlogged && !is_backlogged() {
             // The disk has caught up meanwhile.
         } else if pause.is_active() && !server.borrow().global.script.is_paused() {
-            tokio::select! { () = pause.wait_until_over() => {}, error = self.input.disconnected() => return Err(error) }
+            self.wait_for(pause.wait_until_over()).await?;
         } else if let Ok(cleared) = shard.get().map(|shard| shard.writes_resumed()) {
             tokio::select! { () = sleep(POLL_INTERVAL) => {}, () = cleared.notified() => {} }
         }
@@ -427,10 +439,7 @@ impl<'a> Connection<'a> {
     /// Waits before a command is retried during an outage. Fails if the client disconnects.
     async fn wait_out_outage(&mut self) -> io::Result<()> {
         self.send_all().await?;
-        tokio::select! {
-            () = sleep(OUTAGE_POLL_INTERVAL) => {},
-            error = self.input.disconnected() => return Err(error),
-        }
+        self.wait_for(sleep(OUTAGE_POLL_INTERVAL)).await?;
 
         self.set_time()?;
         Ok(())
@@ -525,7 +534,7 @@ impl<'a> Connection<'a> {
         wait_for: &WaitFor,
         millis: u64,
     ) -> io::Result<Block> {
-        let client = self.session.client();
+        let client = Rc::clone(self.session.client());
 
         // Returns the `watch::Receiver`s of the shard that must make progress next, or `None` if the wait is over.
         let subscribe = || {
@@ -555,12 +564,11 @@ impl<'a> Connection<'a> {
         };
 
         client.set_block(Block::Waiting);
-        tokio::select! {
-            biased;
-            // Check for a disconnect first, so that a client that has left pops no element.
-            error = self.input.disconnected() => return Err(error),
-            () = over => {},
-            () = sleep(Duration::from_millis(millis)), if millis > 0 => {},
+        if millis == 0 {
+            self.wait_for(over).await?;
+        } else {
+            let limit = Duration::from_millis(millis);
+            _ = self.wait_for(timeout(limit, over)).await?;
         }
         Ok(client.set_block(Block::None))
     }

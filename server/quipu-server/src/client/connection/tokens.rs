@@ -1,10 +1,11 @@
 //! The waits of `QUIPU.TOKEN` and `QUIPU.READ-AFTER`: for replication, and for the processes with the other ranges.
 
 use std::io;
+use std::rc::Rc;
 use std::time::Duration;
 
 use quipu_store::{Output, Version};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::Connection;
 use crate::client::proxy;
@@ -135,7 +136,7 @@ impl Connection<'_> {
 
     /// Waits until the server to which `MOVED` sends the clients of a range has a version.
     async fn wait_at_holder(&mut self, range: Range, version: &Version, millis: u64) -> WaitResult {
-        let (server, client) = (self.server, self.session.client());
+        let (server, client) = (self.server, &Rc::clone(self.session.client()));
         // Two servers with outdated maps must not pass a request back and forth.
         let address = match &server.borrow().ranges {
             Some(ranges) if !client.is_of_proxy() => ranges.redirection(range.number),
@@ -162,11 +163,9 @@ impl Connection<'_> {
         };
 
         client.set_block(Block::Waiting);
-        let result = tokio::select! {
-            error = self.input.disconnected() => return Err(error),
-            result = request => result,
-            () = sleep(Duration::from_millis(millis + LATE_ANSWER)) => Err(SessionTokenError::Behind),
-        };
+        let limit = Duration::from_millis(millis + LATE_ANSWER);
+        let answer = self.wait_for(timeout(limit, request)).await?;
+        let result = answer.unwrap_or(Err(SessionTokenError::Behind));
         Ok((result, client.set_block(Block::None)))
     }
 }
