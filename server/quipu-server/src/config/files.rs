@@ -6,8 +6,13 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 /// Replaces a file atomically, so that a crash leaves either the old or the new content. The file keeps its
-/// permissions. If it is missing, only the owner can read the new one, because it can hold passwords.
+/// permissions. If it is missing, only the owner can read the new one, because it can hold passwords. A symbolic link
+/// stays, and its target is replaced.
 pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
+    let path = &match fs::canonicalize(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound && !path.is_symlink() => path.into(),
+        target => target?,
+    };
     // Several processes can share the file.
     let new = path.with_added_extension(format!("unfinished-{}", std::process::id()));
 

@@ -176,8 +176,7 @@ pub(crate) fn write(
         )));
     }
 
-    let path = fs::canonicalize(path)?;
-    let original = fs::read(&path)?;
+    let original = fs::read(path)?;
     let mut text = apply_settings(&quipu_text_file::from_bytes(&original)?, settings);
     if let Some(users) = users {
         text = without_users(&text) + users;
@@ -186,7 +185,7 @@ pub(crate) fn write(
     for (number, line) in (1..).zip(text.lines()) {
         parse_line(line).map_err(|error| io::Error::other(format!("line {number}: {error}")))?;
     }
-    files::replace(&path, &quipu_text_file::encode(&text, &original))
+    files::replace(path, &quipu_text_file::encode(&text, &original))
 }
 
 /// Returns the text with the last line of each setting changed. A setting is appended instead if it has no line after
