@@ -89,7 +89,7 @@ class Count:
 
 
 class Load:
-    """Increments a strong key at each site in turn, and a local key at the first site, whose disk must not be lost."""
+    """Increments a strong key at each site in turn, and one that may merge at the first site, whose disk must not be lost."""
 
     def __init__(self, hosts: list[str]) -> None:
         self.hosts = hosts

@@ -110,7 +110,8 @@ def package(options: Namespace) -> None:
     run("node", "--input-type=module", "--eval", ioredis + "client.disconnect();")
     wait_for("the clients' likes", lambda: call("paris", "GET", "likes:42") == "3")
     assert call("oslo", "CONFIG GET", "maxmemory") == {"maxmemory": str(4 << 30)}
-    check_one_lock(SITES, "lock")
+    check_one_lock(SITES, "cart:7:lock")
+    assert [http_status("paris", path) for path in ["/health", "/ready", "/metrics"]] == [200, 200, 401]
 
     load = Load(SITES)
     prometheus.until_alert(".*Certificate.*", targets(SITES))
@@ -171,7 +172,7 @@ def kubernetes(_: Namespace) -> None:
     renew(renewal, hosts, load)
     restore(backup, verification + restoration, "--replicas=0", hosts, load)
 
-    # The survivor of two failures stays in the service, and serves its local keys.
+    # The survivor of two failures stays in the service, and serves its merging keys.
     for pod in PODS[1:]:
         Machine(pod).destroy()
     wait_for("the loss of the home", lambda: http_status(PODS[0], "/ready?needs=home") == 503)

@@ -1,15 +1,18 @@
-//! Users and passwords in configuration files and ACL files: the operator's latest change wins.
+//! Users and passwords in configuration files and ACL files: a start applies them only to a cluster without users.
 
 use std::fs;
 use std::path::PathBuf;
 
-use quipu_testkit::{Client, Site, TempDir, free_port, temp_dir, wait_for};
+use quipu_testkit::{Client, Signal, Site, TempDir, free_port, temp_dir, wait_for};
 
 use crate::nats::Nats;
 use crate::{run_quipu, spawn_server};
 
 /// The SHA-256 of `old`.
 const OLD_PASSWORD_HASH: &str = "cba06b5736faf67e54b07b561eae94395e774c517a7d910a54369e1263ccfbd4";
+
+/// The flag that each site of a cluster with a login needs.
+const SECRET: &str = "--secret sesame";
 
 const NOAUTH: &str = "-NOAUTH Authentication required.";
 
@@ -56,13 +59,13 @@ fn the_bootstrapping_site_on_a_shared_log_has_its_users_from_the_first_command()
     );
     let paris = Site::start(
         "paris",
-        &format!("{} --aclfile {}", nats.option(), file.display()),
+        &format!("{SECRET} {} --aclfile {}", nats.option(), file.display()),
     );
 
     paris.client().expect(&[("SET k 1", NOAUTH)]);
     login(&paris, "app pw").until("SET k 1", |reply| reply == "+OK");
 
-    let tokyo = Site::start("tokyo", &nats.option());
+    let tokyo = Site::start("tokyo", &format!("{SECRET} {}", nats.option()));
     wait_for("the users", || {
         tokyo
             .client()
@@ -83,7 +86,7 @@ fn a_site_that_has_not_joined_yet_uses_its_own_acl_file() {
     let site = Site::start(
         "tokyo",
         &format!(
-            "--peer 127.0.0.1:{} --aclfile {}",
+            "{SECRET} --peer 127.0.0.1:{} --aclfile {}",
             free_port(),
             file.display()
         ),
@@ -95,11 +98,14 @@ fn a_site_that_has_not_joined_yet_uses_its_own_acl_file() {
 
 #[test]
 fn a_client_that_connected_before_the_users_arrived_must_log_in() {
-    let mut paris = Site::start("paris", &format!("--port {}", free_port()));
+    let mut paris = Site::start("paris", &format!("{SECRET} --port {}", free_port()));
     paris.client().expect(&[("ACL SETUSER default >pw", "+OK")]);
     assert_eq!(paris.stop(), Some(0));
 
-    let tokyo = Site::start("tokyo", &format!("--peer 127.0.0.1:{}", paris.port));
+    let tokyo = Site::start(
+        "tokyo",
+        &format!("{SECRET} --peer 127.0.0.1:{}", paris.port),
+    );
     let mut early = tokyo.client();
     early.expect(&[("ACL WHOAMI", "\"default\"")]);
 
@@ -112,7 +118,7 @@ fn a_client_that_connected_before_the_users_arrived_must_log_in() {
 }
 
 #[test]
-fn only_a_changed_file_replaces_the_users() {
+fn no_start_replaces_the_users() {
     let dir = temp_dir();
     let text = "user default on nopass ~* &* +@all\nuser leaver on >pw ~* +@all\n";
     let [first, second] = ["paris.acl", "tokyo.acl"].map(|name| write(&dir, name, text));
@@ -136,15 +142,17 @@ fn only_a_changed_file_replaces_the_users() {
         .client()
         .expect(&[&changes[..], &[("WAIT 1 0", ":1")]].concat());
 
-    restart(&mut tokyo);
-    tokyo.until_member();
-    for site in [&paris, &tokyo] {
-        site.client()
-            .expect(&[("ACL USERS", "*[\"default\" \"shop\"]")]);
+    for text in [text, "user till on >pw\n"] {
+        fs::write(&second, text).unwrap();
+        restart(&mut tokyo);
+        tokyo.until_member();
+        for site in [&paris, &tokyo] {
+            site.client()
+                .expect(&[("ACL USERS", "*[\"default\" \"shop\"]")]);
+        }
     }
 
-    fs::write(&second, "user till on >pw\n").unwrap();
-    restart(&mut tokyo);
+    tokyo.client().expect(&[("ACL LOAD", "+OK")]);
     paris
         .client()
         .until("ACL USERS", |users| users == "*[\"default\" \"till\"]");
@@ -156,9 +164,9 @@ fn no_damaged_file_locks_the_cluster_out() {
     const USERS: &str = "user default off\nuser admin on >pw ~* &* +@all\nuser app on >pw +get\n";
     let dirs = [temp_dir(), temp_dir()];
     let [first, second] = dirs.each_ref().map(|dir| write(dir, "users.acl", USERS));
-    let paris = Site::start("paris", &format!("--aclfile {}", first.display()));
+    let paris = Site::start("paris", &format!("{SECRET} --aclfile {}", first.display()));
     let options = format!(
-        "--site tokyo --data data --peer 127.0.0.1:{} --aclfile users.acl",
+        "{SECRET} --site tokyo --data data --peer 127.0.0.1:{} --aclfile users.acl",
         paris.port
     );
     let port = free_port();
@@ -192,30 +200,28 @@ fn no_damaged_file_locks_the_cluster_out() {
     assert!(client.call("INFO safety").contains("cannot be applied"));
     assert_eq!(tokyo.stop(), Some(0));
 
-    for text in damaged {
-        fs::write(&second, text).unwrap();
-        let tokyo = start();
-        assert!(tokyo.until_exited().is_some_and(|code| code != 0), "{text}");
-        assert!(tokyo.log().contains("users.acl"), "{}", tokyo.log());
-        assert!(can_log_in(&paris, "admin pw") && can_log_in(&paris, "app pw"));
-    }
+    let (_tokyo, mut client) = join();
+    assert!(can_log_in(&paris, "admin pw") && can_log_in(&paris, "app pw"));
 
-    // An ordinary edit still applies, even one that removes a user.
+    // An ordinary edit applies, even one that removes a user.
     fs::write(&second, "user default off\nuser admin on >pw ~* &* +@all\n").unwrap();
-    let _tokyo = join();
+    client.expect(&[("ACL LOAD", "+OK")]);
     wait_for("the edit", || (!can_log_in(&paris, "app pw")).then_some(()));
 }
 
 #[test]
 #[ignore = "slow: starts many processes"]
-fn a_new_site_locks_no_cluster_out_and_rescues_one_without_logins() {
+fn a_new_site_locks_no_cluster_out() {
     let dir = temp_dir();
     let start = |name: &str, users: &str, options: &str| {
         let file = write(&dir, name, users);
-        Site::start(name, &format!("--aclfile {} {options}", file.display()))
+        Site::start(
+            name,
+            &format!("{SECRET} --aclfile {} {options}", file.display()),
+        )
     };
 
-    let paris = Site::start("paris", "");
+    let paris = Site::start("paris", SECRET);
     paris.client().expect(&[("SET k 1", "+OK")]);
     let peer = format!("--peer 127.0.0.1:{}", paris.port);
     let tokyo = start("tokyo", "user default off\n", &peer);
@@ -223,11 +229,31 @@ fn a_new_site_locks_no_cluster_out_and_rescues_one_without_logins() {
     for site in [&paris, &tokyo] {
         site.client().expect(&[("GET k", "\"1\"")]);
     }
+}
 
-    let oslo = start("oslo", "user default off\n", "");
-    let peer = format!("--peer 127.0.0.1:{}", oslo.port);
-    let _lima = start("lima", "user default off\nuser a on >pw +@all\n", &peer);
-    wait_for("the users", || can_log_in(&oslo, "a pw").then_some(()));
+#[test]
+fn a_signal_loads_the_file_if_all_passwords_are_lost() {
+    let dir = temp_dir();
+    let file = write(
+        &dir,
+        "users.acl",
+        "user default off\nuser a on >lost +@all\n",
+    );
+    let site = Site::start_in(dir, "paris", "--aclfile users.acl");
+
+    fs::write(file, "user default off\nuser a on >new +@all\n").unwrap();
+    site.process.signal(Signal::USR1);
+    wait_for("the users", || can_log_in(&site, "a new").then_some(()));
+    assert!(!can_log_in(&site, "a lost"));
+}
+
+#[test]
+fn a_start_brings_back_no_user_after_all_were_deleted() {
+    let dir = temp_dir();
+    let mut site = start_with_config(&dir, "user leaver on >pw\n");
+    site.client().expect(&[("ACL DELUSER leaver", ":1")]);
+    restart(&mut site);
+    assert!(!can_log_in(&site, "leaver pw"));
 }
 
 #[test]
@@ -279,7 +305,7 @@ fn the_last_user_line_can_be_removed() {
     assert!(can_log_in(&site, "visitor pw"));
 
     write(&dir, "redis.conf", "requirepass admin\n");
-    restart(&mut site);
+    login(&site, "admin").expect(&[("ACL LOAD", "+OK")]);
     assert!(!can_log_in(&site, "visitor pw"));
 
     // A file that defines no users keeps the users that `ACL SETUSER` created.
@@ -302,13 +328,10 @@ fn a_rewrite_saves_changed_users_only() {
     site.client()
         .expect(&[("ACL SETUSER unsaved on >pw", "+OK")]);
     restart(&mut site);
-    assert!(
-        can_log_in(&site, "unsaved pw"),
-        "the rewritten file does not count as changed"
-    );
+    assert!(can_log_in(&site, "unsaved pw"), "a start keeps the users");
 
     write(&dir, "redis.conf", &(conf() + "user three on >pw\n"));
-    restart(&mut site);
+    site.client().expect(&[("ACL LOAD", "+OK")]);
     site.client()
         .expect(&[("ACL USERS", "*[\"default\" \"one\" \"three\" \"two\"]")]);
     assert!(can_log_in(&site, "one pw") && can_log_in(&site, "two pw"));
@@ -329,7 +352,7 @@ fn a_rewrite_does_not_duplicate_the_users_of_an_included_file() {
 }
 
 #[test]
-fn a_new_password_replaces_the_one_in_the_line_of_the_default_user() {
+fn config_set_replaces_the_password_of_the_default_user_and_a_restart_does_not() {
     let dir = temp_dir();
     let line =
         format!("user default on #{OLD_PASSWORD_HASH} sanitize-payload ~* &* alldbs +@all\n");
@@ -351,17 +374,23 @@ fn a_new_password_replaces_the_one_in_the_line_of_the_default_user() {
     client.expect(&[("CONFIG SET requirepass new", "+OK")]);
     assert_eq!(valid_passwords(&site), ["new"]);
 
-    write(&dir, "redis.conf", &format!("requirepass newer\n{line}"));
-    restart(&mut site);
-    assert_eq!(valid_passwords(&site), ["newer"]);
+    for password in ["old", "newer"] {
+        write(
+            &dir,
+            "redis.conf",
+            &format!("requirepass {password}\n{line}"),
+        );
+        restart(&mut site);
+        assert_eq!(valid_passwords(&site), ["new"]);
+    }
 }
 
 #[test]
 fn changing_the_permissions_of_the_default_user_keeps_the_password_of_each_site() {
-    let paris = Site::start("paris", "--requirepass one");
+    let paris = Site::start("paris", &format!("{SECRET} --requirepass one"));
     let tokyo = Site::start(
         "tokyo",
-        &format!("--requirepass two --peer 127.0.0.1:{}", paris.port),
+        &format!("{SECRET} --requirepass two --peer 127.0.0.1:{}", paris.port),
     );
     login(&tokyo, "two").until("EXISTS k", |reply| reply.starts_with(':'));
     login(&paris, "one").expect(&[("ACL SETUSER default -keys", "+OK"), ("WAIT 1 0", ":1")]);

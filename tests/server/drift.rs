@@ -39,7 +39,7 @@ impl Listed {
         let peers = [0, 1, 2].map(|index| format!("--peer 127.0.0.1:{}", self.first_port + index));
         let peers = if has_peers { &peers[..] } else { &[] };
         format!(
-            "--port {port} --metrics 127.0.0.1:{} {}",
+            "--merge likes --port {port} --metrics 127.0.0.1:{} {}",
             port + 3,
             peers.join(" ")
         )
@@ -198,7 +198,7 @@ fn each_setting_of_the_present_file_is_compared_with_its_value_in_effect() {
 
     // Another spelling, a default and an overridden line change nothing.
     write(
-        "maxmemory 2048\nconsistency strong,cart:=local\nmaxclients 70\nslowlog-max-len 128\nfsync always\n",
+        "maxmemory 2048\nconsistency strong,cart:=local\nmaxclients 70\nslowlog-max-len 128\nfsync everysec\n",
     );
     until_differing(&site, &["fsync"]);
 
@@ -260,17 +260,6 @@ fn user_lines_are_compared_as_they_are_now() {
     until_reported(&site, "users", "differ from the `user` lines: guest");
     site.client().expect(&[("ACL SETUSER guest on", "+OK")]);
     assert_eq!(metric(&site, "users"), 0);
-}
-
-#[test]
-#[ignore = "slow: waits in real time"]
-fn failover_without_a_third_voter_is_reported() {
-    let paris = Site::start("paris", "--failover");
-    let _tokyo = Site::join("tokyo", &paris);
-    until_reported(&paris, "failover", "failover has not begun");
-
-    let _oslo = Site::join("oslo", &paris);
-    until_cured(&paris, "failover");
 }
 
 #[test]

@@ -62,6 +62,7 @@ mod ranges;
 mod readiness;
 mod redis;
 mod redis_conf;
+mod refusals;
 mod repair;
 mod restore;
 mod routes;

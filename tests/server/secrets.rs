@@ -146,6 +146,36 @@ fn a_rotation_keeps_the_links_and_locks_out_the_old_secret() {
 }
 
 #[test]
+#[ignore = "slow: starts many processes"]
+fn no_peer_joins_a_server_with_a_login_and_no_secret() {
+    for line in [
+        "CONFIG SET requirepass sesame",
+        "ACL SETUSER default >sesame",
+        "ACL SETUSER default -@write",
+    ] {
+        let paris = Site::start("paris", "");
+        paris.client().expect(&[(line, "+OK")]);
+        expect_refusal(&temp_dir(), &peer(&paris));
+        paris.process.until_logged("has a login but no secret");
+    }
+
+    let paris = Site::start("paris", "--requirepass sesame");
+    expect_refusal(&temp_dir(), &peer(&paris));
+}
+
+#[test]
+fn a_site_with_a_login_and_peers_or_members_needs_a_secret() {
+    let mut paris = Site::start("paris", "");
+    Site::join("tokyo", &paris).until_member();
+    paris.stop();
+
+    for options in ["--data data", "--data new --peer 127.0.0.1:0"] {
+        let error = startup_error(&paris.dir, &format!("--requirepass sesame {options}"));
+        assert!(error.contains("a login needs a secret"), "{error}");
+    }
+}
+
+#[test]
 fn an_invalid_file_prevents_a_start_but_a_running_site_keeps_its_secrets() {
     let paris = start("paris", "old", "");
     for (content, cause) in [

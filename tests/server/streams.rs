@@ -152,7 +152,7 @@ fn a_new_site_cannot_join_if_its_ids_would_be_those_of_a_member() {
 }
 
 #[test]
-fn members_with_the_same_ids_stay_linked_and_are_reported() {
+fn a_site_that_is_renamed_to_the_ids_of_a_member_refuses_writes_and_is_reported() {
     let first = Site::start("site129", "");
     let mut second = Site::join("tokyo", &first);
     second.until_member();
@@ -160,14 +160,15 @@ fn members_with_the_same_ids_stay_linked_and_are_reported() {
 
     "site376".clone_into(&mut second.name);
     second.restart();
-    second.until_member();
+    second.client().until("XADD s * f v", |reply| {
+        reply.starts_with("-MISCONF this site and site129 would generate")
+    });
+    first
+        .client()
+        .until("QUIPU.MEMBERS", |members| members.contains("site376"));
     let (_, report) = crate::run_quipu_at(&first, "doctor");
     assert!(
         report.contains("site129 and site376 generate the same stream IDs"),
         "{report}"
     );
-
-    // A member also returns after the loss of its disk.
-    drop(second);
-    Site::join("site376", &first).until_member();
 }

@@ -1,7 +1,7 @@
 //! Users and their permissions, at all sites.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 
 use quipu_testkit::{Site, temp_dir};
 
@@ -17,6 +17,9 @@ fn other_users_of_the_machine_cannot_read_a_new_data_directory() {
     assert_eq!(mode(".") & 0o077, 0);
     let wal = site.files().find(|name| name.starts_with("log")).unwrap();
     assert_eq!(mode(&wal) & 0o007, 0);
+
+    site.client().expect(&[("SAVE", "+OK")]);
+    assert_eq!(mode("dump.rdb"), mode(&wal));
 }
 
 #[test]
@@ -92,7 +95,7 @@ fn users_come_from_a_file() {
         ("ACL USERS", "*[\"ana\" \"bob\" \"default\"]"),
     ]);
 
-    // The file has not changed, so the later change stays.
+    // A start does not apply the file again.
     assert_eq!(site.stop(), Some(0));
     site.restart();
     let mut client = site.client();
@@ -126,6 +129,20 @@ fn acl_save_keeps_the_permissions_of_the_file() {
         let saved = fs::metadata(&file).unwrap().permissions();
         assert_eq!(saved.mode() & 0o777, mode);
     }
+}
+
+#[test]
+fn acl_save_writes_to_the_target_of_a_symbolic_link() {
+    let dir = temp_dir();
+    let [link, target] = ["users.acl", "target.acl"].map(|name| dir.path().join(name));
+    fs::write(&target, "").unwrap();
+    symlink("target.acl", &link).unwrap();
+    let site = Site::start_in(dir, "paris", "--aclfile users.acl");
+
+    site.client()
+        .expect(&[("ACL SETUSER ana on", "+OK"), ("ACL SAVE", "+OK")]);
+    assert!(link.is_symlink());
+    assert!(fs::read_to_string(target).unwrap().contains("user ana on"));
 }
 
 #[test]

@@ -1,8 +1,6 @@
 //! Scripted runs for the known defects of `docs/server/data-loss.md`. Each states the right result, and is expected to
 //! fail. Whoever fixes a defect removes `should_panic` and the row of the manual.
 
-use quipu_site::Role;
-
 use crate::scenarios::{SCRIPTED, expect, play};
 
 /// In every order in which one Redis keeps the increment, the key has no TTL.
@@ -72,32 +70,6 @@ fn an_edit_that_arrives_after_the_restart_of_its_site_keeps_its_order() {
 
         cluster.call_and_commit(1, "APPEND k c");
         cluster.run(6000)?;
-        expect(cluster, &[("GET k", "abc")])
-    });
-}
-
-/// Site 0 was down during the join, so it does not wait for the new site.
-#[test]
-#[should_panic(expected = "GET k gives acb\n")]
-fn an_edit_of_a_site_that_is_cut_off_right_after_its_join_keeps_its_order() {
-    play(&SCRIPTED, |cluster| {
-        cluster.call_and_commit(0, "APPEND k a");
-        cluster.converge()?;
-        cluster.crash(0, false, None);
-
-        let new = cluster.add_machine(Role::Voter);
-        cluster.start(new);
-        cluster.run_until(10_000, &|cluster| cluster.loaded_sites().contains(&new))?;
-        cluster.disconnect(&[new]);
-        cluster.call_and_commit(new, "APPEND k b");
-
-        cluster.start(0);
-        cluster.run(1000)?;
-        cluster.call_and_commit(1, "APPEND k c");
-        cluster.run(5000)?;
-
-        cluster.heal();
-        cluster.run(5000)?;
         expect(cluster, &[("GET k", "abc")])
     });
 }

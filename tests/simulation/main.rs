@@ -61,6 +61,7 @@ mod departures;
 mod durability;
 mod failover;
 mod faults;
+mod joins;
 mod known_defects;
 mod profile;
 mod recovery;

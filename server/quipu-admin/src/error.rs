@@ -26,6 +26,15 @@ pub enum AdminError {
     FlagAsSite { site: String, flag: String },
     #[error("{0} is linked and still running: stop it first")]
     StillLinked(String),
+    #[error(
+        "this server reaches only {reached} of {total} servers, so the others may be running behind a partition: run \
+         the command on the majority side, or add --force if {site} is lost"
+    )]
+    Minority {
+        site: String,
+        reached: usize,
+        total: usize,
+    },
 
     #[error("{0} is a witness, which has no data and cannot lead")]
     WitnessAsHome(String),

@@ -36,6 +36,10 @@ pub enum StartError {
     Listen(SocketAddr, io::Error),
     /// Other machines can reach the client address, and the password or the cluster's secret is missing.
     Open,
+    /// The server has a login and belongs to a cluster, but has no secret.
+    NoSecret,
+    /// The data directory is empty and no peer is given, but the site with this name and address dials the server.
+    Awaited(String, String),
     /// The server does not have the cluster's secret.
     Secret(String),
     /// The certificates cannot be used.
@@ -107,6 +111,20 @@ impl fmt::Display for StartError {
                 f,
                 "this server was drained, and has no range: to add it to the cluster again, delete `{}`",
                 path.display()
+            ),
+            Self::Listen(address, error) if error.kind() == io::ErrorKind::AddrInUse => {
+                write!(f, "cannot listen on {address}: {error}; stop the program that has this port, or choose another")
+            }
+            Self::NoSecret => f.write_str(
+                "a cluster with a login needs a secret, because any local program could otherwise join it: give all \
+                 sites the same --secret-file",
+            ),
+            Self::Awaited(site, address) => write!(
+                f,
+                "the data directory is empty, but {} expects a site of its cluster at this address: correct --data, \
+                 join that cluster with --peer {}, or choose another --port",
+                site.escape_debug(),
+                address.escape_debug()
             ),
             Self::Listen(address, error) => write!(f, "cannot listen on {address}: {error}"),
             Self::Open => f.write_str(

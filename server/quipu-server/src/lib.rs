@@ -22,7 +22,7 @@
 //!
 //! | layer | content |
 //! |---|---|
-//! | `loading.rs` | the answers to clients while the data directory is read |
+//! | `loading.rs`, `first_start.rs` | the clients while the data directory is read; the wait before a new cluster |
 //! | `http` | JSON over HTTP |
 //! | `client` | connections, sessions, and the commands of the server |
 //! | `lifecycle` | start, background tasks, range moves, stop |
@@ -51,6 +51,7 @@ mod config;
 #[doc(hidden)]
 pub mod decoders;
 mod error;
+mod first_start;
 mod http;
 pub mod info;
 mod lifecycle;
@@ -80,6 +81,7 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::LocalSet;
 
 use crate::acl::Renames;
@@ -187,6 +189,18 @@ fn serve_boxed(
     run(config, ready, logger)
 }
 
+/// Fails if a server is meant to link to others, but would refuse them all because it lacks a secret.
+fn check_secret(server: &Server) -> Result<(), StartError> {
+    let config = &server.global.config;
+    let has_others = !config.peers.is_empty()
+        || config.shared_log.is_some()
+        || server.shards.first().host.site().servers().len() > 1;
+    if has_others && server.lacks_secret() {
+        return Err(StartError::NoSecret);
+    }
+    Ok(())
+}
+
 /// Checks the configuration, binds the listeners, opens the shards, spawns all tasks, and waits for the stop.
 ///
 /// A lone server that other machines can reach gets a random secret if it has none, so that no site can join. It then
@@ -240,13 +254,19 @@ fn run(
     let sizes = ranges
         .iter()
         .map(|range| bytes_to_load(&config.directory(*range)));
-    let (loaded, mut early_clients) =
-        loading::run(&runtime, &ports, &logger, sizes.sum(), |on_read| {
-            start::open_all(&config, port, &ranges, &logger, &mut notes, on_read)
-        })?;
+    let size = sizes.sum();
+    let mut early_clients = if size == 0 && !lacks_secret {
+        first_start::wait_for_members(&runtime, &ports, &config)?
+    } else {
+        Vec::new()
+    };
+    let (loaded, mut arrivals) = loading::run(&runtime, &ports, &logger, size, |on_read| {
+        start::open_all(&config, port, &ranges, &logger, &mut notes, on_read)
+    })?;
     let Some((shards, opened)) = loaded else {
         return Ok(());
     };
+    early_clients.append(&mut arrivals);
 
     let delays = shards.iter().map(|shard| shard.host.site().start_delay());
     if let Some(millis @ 1..) = delays.max() {
@@ -278,6 +298,7 @@ fn run(
     for opened in &opened {
         start::prepare(&server, opened)?;
     }
+    check_secret(&server.borrow())?;
 
     let long_names = server.borrow().shards.long_names();
     let site = server
@@ -301,6 +322,7 @@ fn run(
         .collect();
     let site = long_names.spell_out(site);
 
+    let load_signal = signal(SignalKind::user_defined1()).map_err(StartError::Runtime)?;
     let signal = stop::signal()?;
     ready(&Ready {
         site,
@@ -324,6 +346,10 @@ fn run(
         spawn(essential(listener.accept_all(Rc::clone(&server))));
     }
 
+    spawn(essential(background::load_users_on(
+        load_signal,
+        Rc::clone(&server),
+    )));
     background::spawn_all(&server, opened);
     local_tasks.block_on(&runtime, stop::wait(&server, signal))?;
 

@@ -113,7 +113,7 @@ pub use home::script_reads::UndeclaredRead;
 pub use host::{Action, Barrier, Dependency, Disk, Durability, Host, HostContext};
 pub use host::{DiskSpace, Intake, SpaceLevel, SpacePlan, SpaceSettings, SpaceStatus};
 pub use host::{Evictor, MemoryStatus, Process};
-pub use maintenance::{LostStock, ReclaimError, ReclaimOptions, WalRetention};
+pub use maintenance::{JoinPending, LostStock, ReclaimError, ReclaimOptions, WalRetention};
 pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
     CLOCKS_DIFFER, Class, DeltaHeartbeat, DiskReport, Divergence, Effect, EngineReply,

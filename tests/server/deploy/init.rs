@@ -497,7 +497,7 @@ fn a_changed_password_is_added_until_the_earlier_one_is_retired() {
 
     fs::remove_file(desk.path("admin.password")).unwrap();
     assert_eq!(desk.init("")["created"], json!([]));
-    desk.refuses("--retire-password admin", "has no password");
+    desk.refuses("--retire-password admin", "is missing");
 }
 
 #[test]
@@ -616,4 +616,39 @@ fn certificates_of_an_intermediate_authority_verify_with_the_root_alone() {
         desk.refuses(host, "name constraints");
     }
     desk.refuses("--renew-ca", "intermediate");
+}
+
+#[test]
+fn only_the_flag_names_prefixes_that_merge() {
+    let desk = Desk::with("paris tokyo");
+    let text = desk.read("paris/quipu.conf");
+    assert!(!text.contains("merge") && !text.contains("consistency"));
+
+    for prefixes in ["likes: cart:", "views:"] {
+        desk.init(&format!("--merge {prefixes}"));
+        desk.expect_lines("tokyo/quipu.conf", &[&format!("merge {prefixes}")]);
+    }
+    assert!(!desk.read("tokyo/quipu.conf").contains("likes:"));
+    desk.refuses("--merge likes:=local", "--merge");
+}
+
+#[test]
+fn a_missing_password_file_is_named() {
+    let desk = Desk::with("paris tokyo oslo");
+    fs::remove_file(desk.path("doctor.password")).unwrap();
+
+    let message = "`cluster/doctor.password` is missing";
+    assert!(desk.init("--renew")["notes"].to_string().contains(message));
+    desk.refuses("--retire-password doctor", message);
+}
+
+#[test]
+fn prometheus_gets_the_login_that_the_sites_need() {
+    let login = "basic_auth: { username: doctor, password_file: doctor.password }";
+    Desk::with("paris").expect_lines("prometheus.yml", &["scheme: https", login]);
+
+    let desk = Desk::with("paris --set metrics-login=no");
+    assert!(!desk.read("prometheus.yml").contains("basic_auth"));
+    let notes = desk.init("--set metrics-login=yes")["notes"].to_string();
+    assert!(notes.contains("has no login for the metrics"), "{notes}");
 }

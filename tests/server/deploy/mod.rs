@@ -13,6 +13,7 @@ use quipu_testkit::{
     wait_for,
 };
 
+use crate::http::request_in_production;
 use crate::{check_concurrently, production, run_quipu, spawn_server};
 
 const SITES: [&str; 3] = ["paris", "tokyo", "oslo"];
@@ -33,7 +34,8 @@ impl Cluster {
         let sites: Vec<_> = sites
             .map(|(name, port)| format!("{name}=127.0.0.1:{port}"))
             .collect();
-        let line = format!("init {} --metrics-port {}", sites.join(" "), first_port + 3);
+        let (sites, metrics_port) = (sites.join(" "), first_port + 3);
+        let line = format!("init {sites} --metrics-port {metrics_port} --merge likes: cart:");
         let (code, printed) = run_quipu(&dir, &line);
         assert_eq!(code, Some(0), "{printed}");
         Self { dir, first_port }
@@ -195,6 +197,24 @@ fn only_the_metrics_port_of_a_site_with_only_tls_accepts_plain_http() {
 }
 
 #[test]
+fn the_metrics_need_a_login_and_the_probes_do_not() {
+    let cluster = Cluster::init();
+    let site = cluster.start(0);
+    site.until_logged("/metrics");
+
+    let statuses = ["/health", "/ready", "/metrics"].map(|path| cluster.status(0, path));
+    assert_eq!(statuses, [200, 503, 401]);
+    for (user, status) in [(None, 401), (Some("nobody"), 401), (Some("doctor"), 200)] {
+        let response = request_in_production(cluster.port(3), "GET /metrics", user);
+        assert_eq!(response.status, status, "{user:?}");
+    }
+
+    let mut scraper = production::connect_anonymously(cluster.port(0)).unwrap();
+    scraper.send(b"GET /metrics HTTP/1.0\r\n\r\n");
+    assert!(scraper.read_until_closed().contains(" 401 "));
+}
+
+#[test]
 fn the_default_file_is_read_if_it_exists_and_no_other_is_named() {
     let dir = temp_dir();
     fs::write(dir.path().join("default.conf"), "from-default 1").unwrap();
@@ -230,16 +250,6 @@ fn nats_has_room_for_six_times_the_memory_of_a_site() {
         gigabytes("deploy/nats.conf", "max_file_store: ")
             >= 6 * gigabytes("deploy/quipu.conf", "maxmemory ")
     );
-}
-
-#[test]
-fn the_example_of_the_manual_has_the_production_modes() {
-    let settings = read("deploy/quipu.conf");
-    let modes = settings
-        .lines()
-        .find(|line| line.starts_with("consistency "));
-    let lines = format!("\nfailover yes\n{}\n", modes.unwrap());
-    assert!(settings.contains(&lines) && read("docs/server/README.md").contains(&lines));
 }
 
 #[test]

@@ -120,7 +120,7 @@ fn for_each_damage(disk: &Disk, mut check: impl FnMut(usize, &Repaired, &mut Sto
 
             let repaired = Disk::new(2);
             let me = ReplicaId::new(NodeName::new("paris"), 2);
-            let report = repair(&damaged, &repaired, Some("paris"), Some(me), |_| {}).unwrap();
+            let report = repair(&damaged, &repaired, 0, Some("paris"), Some(me), |_| {}).unwrap();
             let mut store = Process::start(&repaired, 3).unwrap().store;
             assert!(
                 report.lacks_snapshot && report.lost.len() <= 1,

@@ -329,7 +329,7 @@ fn a_snapshot_that_is_truncated_between_two_records_is_refused_and_reported_by_r
 
         for alone in [None, Some(ReplicaId::new(NodeName::new("paris"), 2))] {
             let repaired = Disk::new(2);
-            let report = repair(&disk, &repaired, Some("paris"), alone, |_| {}).unwrap();
+            let report = repair(&disk, &repaired, 0, Some("paris"), alone, |_| {}).unwrap();
             assert_eq!(report.lacks_snapshot, is_truncated, "{kept} records");
             if !is_truncated {
                 let mut process = Process::start(&repaired, 3).unwrap();

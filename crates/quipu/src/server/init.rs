@@ -7,8 +7,8 @@ use std::process::ExitCode;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use quipu_admin::init::{
-    AltName, Assignment, AuthorityChange, CONFIG_DIR, InitRequest, Initialized, MemberSpec,
-    SiteSummary, UserSpec, init,
+    AltName, Assignment, AuthorityChange, CONFIG_DIR, InitError, InitRequest, Initialized,
+    MemberSpec, SiteSummary, UserSpec, init,
 };
 use quipu_server::shell_quote;
 use serde_json::json;
@@ -41,6 +41,10 @@ pub struct InitCommand {
     /// Change a setting of all sites; an empty value removes it; repeatable
     #[arg(long, value_name = "NAME=VALUE", value_parser = RedactingParser::<Assignment>::new())]
     set: Vec<Assignment>,
+    /// Key prefixes that accept writes at every site, also in a partition, such as `likes: cart:`; replaces the earlier
+    /// ones. Write it after the sites
+    #[arg(long, value_name = "PREFIX", num_args = 1.., value_parser = parse_prefix)]
+    merge: Vec<String>,
     /// Further host name or IP address for the certificates, such as that of a load balancer; repeatable
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     alt_name: Vec<AltName>,
@@ -78,6 +82,12 @@ pub struct InitCommand {
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
+}
+
+/// Checks one value of `--merge`.
+fn parse_prefix(text: &str) -> Result<String, InitError> {
+    format!("merge={text}").parse::<Assignment>()?;
+    Ok(text.to_owned())
 }
 
 /// The flag `--days`. Its default must not replace existing certificates, so its source matters.
@@ -124,6 +134,8 @@ Examples:
   quipu init paris=10.0.1.5 tokyo=10.0.2.5 oslo=10.0.3.5
   # Three ports of this machine
   quipu init --local paris tokyo oslo
+  # Count likes at every site, also in a partition
+  quipu init paris tokyo oslo --merge likes:
   # Add a site
   quipu init lima
   # Change a setting of all sites
@@ -147,12 +159,17 @@ impl InitCommand {
             self.replace_ca.then_some(AuthorityChange::Replace),
             self.retire_ca.then_some(AuthorityChange::Retire),
         ];
+        let mut settings = self.set.clone();
+        if !self.merge.is_empty() {
+            let line = format!("merge={}", self.merge.join(" "));
+            settings.push(line.parse().map_err(Exit::usage)?);
+        }
         let request = InitRequest {
             directory,
             sites: &self.sites,
             removed: &self.remove,
             nats: &self.nats,
-            settings: &self.set,
+            settings: &settings,
             alt_names: &self.alt_name,
             metrics_port: self.metrics_port,
             days: self.lifetime.days,
@@ -332,7 +349,7 @@ fn next_steps(directory: &Path, result: &Initialized) -> Vec<Step> {
     }
     if written().any(|file| file == "prometheus.yml") {
         add(
-            "Monitor the sites. Their metrics ports have no password, so keep those in a private network:",
+            "Monitor the sites:",
             vec![format!(
                 "prometheus --config.file={} --storage.tsdb.path=metrics",
                 path("prometheus.yml")

@@ -42,6 +42,9 @@ pub struct MembersCommand {
 pub struct ForgetCommand {
     /// Name of the site to remove
     site: String,
+    /// Remove the site although --server reaches no majority; never do that on both sides of a partition
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     server: AccessFlags,
 }
@@ -192,7 +195,7 @@ impl ForgetCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let site = &self.site;
         let mut line = ProgressLine::new();
-        let is_suspended = forget(&self.server.access(), site, &mut |text| {
+        let is_suspended = forget(&self.server.access(), site, self.force, &mut |text| {
             line.update(|| text);
         })?;
         line.finish();

@@ -96,6 +96,11 @@ pub enum InitError {
     UnknownUser(String),
     #[error("there is no user app whose permissions {0} could get: write --user '{0}=RULES'")]
     NoRules(String),
+    #[error(
+        "`{}` is missing: put it back, or give the user a new password with `quipu init --user {}`",
+        .0.display(), .1
+    )]
+    MissingPassword(PathBuf, String),
     #[error("`{}` has no password: write one into it, or delete it", .0.display())]
     NoPassword(PathBuf),
     #[error("`{}` must have only the password: remove its other lines, and the spaces around it", .0.display())]

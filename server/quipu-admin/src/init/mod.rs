@@ -157,7 +157,7 @@ pub fn init(request: &InitRequest<'_>) -> Result<Initialized, InitError> {
     credentials::provide(&mut files, &sites)?;
     users::update(&mut files, &sites, request)?;
     provide_certificates(&mut files, &sites, request)?;
-    prometheus::update(&mut files, &old_targets, &prometheus::targets(&sites))?;
+    prometheus::update(&mut files, &old_targets, &sites)?;
 
     // A new site exists once it has its settings, so those are written last.
     for is_new in [false, true] {

@@ -8,6 +8,10 @@ pub(super) const CONFIG: &str = "prometheus.yml";
 const ALERTS: &str = "prometheus-alerts.yml";
 const ALERT_RULES: &str = include_str!("templates/prometheus-alerts.yml");
 
+/// The lines of the job for sites with `metrics-login`. The paths are relative to the file.
+const LOGIN: &str = "    basic_auth: { username: doctor, password_file: doctor.password }\n";
+const TLS: &str = "    scheme: https\n    tls_config: { ca_file: ca.crt }\n";
+
 /// Returns the address of each process of each site.
 pub(super) fn targets(sites: &[Site]) -> Vec<String> {
     sites.iter().flat_map(Site::metrics_addresses).collect()
@@ -17,15 +21,26 @@ pub(super) fn targets(sites: &[Site]) -> Vec<String> {
 pub(super) fn update(
     files: &mut Directory,
     old: &[String],
-    new: &[String],
+    sites: &[Site],
 ) -> Result<(), InitError> {
+    let new = &targets(sites);
     if files.create(ALERTS, || Ok(ALERT_RULES.to_owned()))? != ALERT_RULES {
         files.note(format!(
             "`{ALERTS}` differs from the alerts of this release: to get those, delete it, and run `quipu init`"
         ));
     }
 
-    let text = files.create(CONFIG, || Ok(new_config(new)))?;
+    let access = match sites.iter().find(|site| site.has_metrics_login()) {
+        Some(site) if site.uses("site.crt") => [TLS, LOGIN].concat(),
+        Some(_) => LOGIN.to_owned(),
+        None => String::new(),
+    };
+    let text = files.create(CONFIG, || Ok(new_config(new, &access)))?;
+    if !access.is_empty() && !text.contains("basic_auth") {
+        files.note(format!(
+            "`{CONFIG}` has no login for the metrics: delete it, and run `quipu init`"
+        ));
+    }
     if old == new {
         return Ok(());
     }
@@ -43,7 +58,7 @@ pub(super) fn update(
     files.write(CONFIG, &lines.concat())
 }
 
-fn new_config(targets: &[String]) -> String {
+fn new_config(targets: &[String], access: &str) -> String {
     format!(
         "# Run Prometheus with this file, or copy `rule_files` and the job into your own.
 global:
@@ -54,7 +69,7 @@ rule_files: [{ALERTS}]
 
 scrape_configs:
   - job_name: quipu
-    static_configs:
+{access}    static_configs:
       - targets: [{}]
 ",
         format_list(targets.iter().map(String::as_str))

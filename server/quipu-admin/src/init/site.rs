@@ -160,6 +160,12 @@ impl Site {
         ports.map(|port| join_address(&self.member.host, port))
     }
 
+    /// Returns true if its metrics need a user's password.
+    pub(super) fn has_metrics_login(&self) -> bool {
+        let value = self.settings.value("metrics-login");
+        value.is_some_and(|value| !value.eq_ignore_ascii_case("no"))
+    }
+
     fn metrics_port(&self) -> Option<u16> {
         let address = self.settings.value("metrics")?;
         split_address(&address).1.or_else(|| address.parse().ok())

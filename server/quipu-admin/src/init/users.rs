@@ -76,6 +76,18 @@ impl UsersFile {
         self.lines.iter().position(is_own)
     }
 
+    /// Returns the users whose passwords cannot be read from the file. `default` never gets a password file.
+    fn users_with_hashes(&self) -> impl Iterator<Item = String> {
+        self.lines.iter().filter_map(|line| {
+            let mut words = line.split_whitespace();
+            let is_user = words.next()?.eq_ignore_ascii_case("user");
+            let name = words.next().filter(|name| is_user && *name != "default")?;
+            words
+                .any(|rule| rule.starts_with('#'))
+                .then(|| name.to_owned())
+        })
+    }
+
     fn rules(&self, user: &str) -> Option<Vec<String>> {
         let words = self.lines[self.position(user)?].split_whitespace();
         Some(words.skip(2).map(str::to_owned).collect())
@@ -126,6 +138,7 @@ pub(super) fn update(
     let specified = request.users.iter().map(|spec| &spec.name);
     let named: BTreeSet<_> = specified.chain(request.retired_passwords).collect();
     let mut users = files.stems(SUFFIX)?;
+    users.extend(copies.iter().flat_map(UsersFile::users_with_hashes));
     users.remove(NATS);
     users.extend(named.iter().copied().cloned());
     for user in &users {
@@ -172,7 +185,8 @@ fn follow_password(
     retires: bool,
 ) -> Result<(), InitError> {
     let name = format!("{user}{SUFFIX}");
-    let text = files.read(&name)?.unwrap_or_default();
+    let missing = || InitError::MissingPassword(files.path(&name), user.to_owned());
+    let text = files.read(&name)?.ok_or_else(missing)?;
     let hash = password_hash(files, &name, &text)?;
     let own = [format!("#{hash}"), format!(">{}", text.trim_end())];
 

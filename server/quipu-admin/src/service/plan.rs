@@ -87,7 +87,6 @@ pub(super) fn process_config(plan: Holding, config: Config) -> Config {
 
     let mut changed = Config {
         port: port(config.port),
-        or_next_port: false,
         announce: config.announce.map(address),
         max_memory: config.max_memory.div_ceil(plan.processes.len() as u64),
         ranges: Some(plan),

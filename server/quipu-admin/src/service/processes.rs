@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use quipu_server::{Config, Holding, Level, format_ranges, numbers, random_secret};
 use rustix::process::{Pid, Signal, getpid, kill_process};
-use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
+use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM, SIGUSR1};
 use signal_hook::iterator::Signals;
 
 use super::STOPPED;
@@ -101,8 +101,12 @@ impl Process {
 
     /// Sends SIGTERM, without waiting for the process.
     fn stop(&self) {
+        self.signal(Signal::TERM);
+    }
+
+    fn signal(&self, signal: Signal) {
         // It may have ended by itself.
-        let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
+        let _ = kill_process(Pid::from_child(&self.child), signal);
     }
 }
 
@@ -154,7 +158,8 @@ pub(super) fn end_with_parent() {
 /// Starts the workers, and restarts each one that exits. On SIGINT or SIGTERM, stops them and returns their exit code.
 ///
 /// If a worker exits before all are ready, or lacks the secret, the others are stopped too. Fails if a worker cannot
-/// be spawned, even for a restart. Ignores SIGHUP. A worker that has given up all its ranges is not restarted.
+/// be spawned, even for a restart. Ignores SIGHUP, and passes SIGUSR1 on. A worker that has given up all its ranges
+/// is not restarted.
 #[expect(clippy::disallowed_methods, reason = "the processes run in real time")]
 pub(super) fn run(
     config: &Config,
@@ -165,7 +170,7 @@ pub(super) fn run(
     // Resolved once, because Linux appends " (deleted)" to the path after an upgrade has replaced the file.
     let program = std::env::current_exe().map_err(ServiceError::Spawn)?;
     let mut signals =
-        Signals::new([SIGCHLD, SIGHUP, SIGINT, SIGTERM]).map_err(ServiceError::Spawn)?;
+        Signals::new([SIGCHLD, SIGHUP, SIGINT, SIGTERM, SIGUSR1]).map_err(ServiceError::Spawn)?;
     let secret = private_secret(config)?;
     let start = |plan: &Holding, index| Process::start(&program, plan, index, secret.as_deref());
 
@@ -192,7 +197,11 @@ pub(super) fn run(
     let mut is_stopping = false;
     let mut code = ExitCode::SUCCESS;
     for signal in signals.forever().filter(|signal| *signal != SIGHUP) {
-        if signal != SIGCHLD {
+        if signal == SIGUSR1 {
+            for process in &processes {
+                process.signal(Signal::USR1);
+            }
+        } else if signal != SIGCHLD {
             is_stopping = true;
             processes.iter().for_each(Process::stop);
         }

@@ -1,5 +1,6 @@
 //! The members of a cluster, and the removal of one.
 
+use std::collections::BTreeSet;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -27,6 +28,8 @@ pub struct Membership {
     pub problems: Vec<String>,
     /// True if the server is a read replica, and so not a member itself.
     pub is_read_replica: bool,
+    /// The members that have announced their stop.
+    stopped: Vec<String>,
 }
 
 /// A site or a witness.
@@ -84,20 +87,47 @@ impl Membership {
             outdated: status.format_kept_for,
             problems: status.home_problem,
             is_read_replica: status.slave_read_only == Some(true),
+            stopped: status.sites_stopped,
             elections,
         })
+    }
+
+    fn has_in_state(&self, site: &str, state: &str) -> bool {
+        let mut members = self.members.iter();
+        members.any(|member| member.name == site && member.state == state)
+    }
+
+    /// Fails if `site` is away, and the server reaches at most half of the cluster. A site that has announced its stop
+    /// is on no other side, so it does not count.
+    fn check_majority_without(&self, site: &str) -> Result<(), AdminError> {
+        let names: BTreeSet<_> = self.members.iter().map(|member| &member.name).collect();
+        let reached = names.iter().filter(|name| !self.has_in_state(name, "away"));
+        let reached = reached.count();
+        let total = names.len() - usize::from(self.stopped.iter().any(|name| name == site));
+
+        if self.has_in_state(site, "away") && 2 * reached <= total {
+            return Err(AdminError::Minority {
+                site: site.to_owned(),
+                reached,
+                total: names.len(),
+            });
+        }
+        Ok(())
     }
 }
 
 /// Removes a stopped site from the members and from the voters. Returns true if that suspends failover, because too few
 /// servers remain.
+///
+/// Unless `is_forced`, the server must reach a majority. Both sides of a partition could otherwise remove each other.
 pub fn forget(
     access: &Access,
     site: &str,
+    is_forced: bool,
     progress: &mut dyn FnMut(String),
 ) -> Result<bool, AdminError> {
     let was_elected = fetch_elections(access).is_ok_and(|all| !all.is_empty());
-    if !remove_member(access, site, progress)? {
+    if !remove_member(access, site, is_forced, progress)? {
         return Err(AdminError::UnknownSite(site.to_owned()));
     }
 
@@ -114,22 +144,27 @@ pub fn forget(
 fn remove_member(
     access: &Access,
     site: &str,
+    is_forced: bool,
     progress: &mut dyn FnMut(String),
 ) -> Result<bool, AdminError> {
     let begin = now();
     loop {
-        match access.call(&["QUIPU.FORGET", site]) {
-            Ok(reply) => return Ok(reply.concat() != "0"),
-            Err(error) if RemoteErrorKind::of(&error) != RemoteErrorKind::SiteLinked => {
-                return Err(access.failed(error));
+        let membership = Membership::fetch(access)?;
+        if !membership.has_in_state(site, "linked") {
+            if !is_forced {
+                membership.check_majority_without(site)?;
             }
-            Err(_) if begin.elapsed() > LINK_TIMEOUT => {
-                return Err(AdminError::StillLinked(site.to_owned()));
-            }
-            Err(_) => {
-                progress(format!("waiting for the link to {site} to end"));
-                sleep(POLL_INTERVAL);
+            match access.call(&["QUIPU.FORGET", site]) {
+                Ok(reply) => return Ok(reply.concat() != "0"),
+                Err(error) if RemoteErrorKind::of(&error) == RemoteErrorKind::SiteLinked => {}
+                Err(error) => return Err(access.failed(error)),
             }
         }
+
+        if begin.elapsed() > LINK_TIMEOUT {
+            return Err(AdminError::StillLinked(site.to_owned()));
+        }
+        progress(format!("waiting for the link to {site} to end"));
+        sleep(POLL_INTERVAL);
     }
 }

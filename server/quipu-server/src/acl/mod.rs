@@ -169,6 +169,11 @@ impl Users {
         self.get(DEFAULT).is_some_and(User::is_open)
     }
 
+    /// Returns true if a client needs a login for some command or key.
+    pub(crate) fn restrict_strangers(&self) -> bool {
+        !self.is_open() || !self.get(DEFAULT).is_some_and(User::is_unlimited)
+    }
+
     /// Returns the number of users that can log in without a password.
     pub(crate) fn count_open(&self) -> usize {
         self.by_name.values().filter(|user| user.is_open()).count()
@@ -293,8 +298,20 @@ pub(crate) fn stored_users(catalog: &'static Catalog, site: &Site) -> BTreeMap<S
         .collect()
 }
 
+/// The metadata field that exists once a cluster has stored a user. Its value has no meaning.
+const HAS_HAD_USERS: &[u8] = b"\0aclfile";
+
+/// Returns true if the cluster has users, or has removed all that it had.
+pub(crate) fn has_users(site: &Site) -> bool {
+    site.metadata(HAS_HAD_USERS).is_some() || !site.metadata_with_prefix(USER_PREFIX).is_empty()
+}
+
 /// Stores a user for all sites, or removes it if `user` is `None`.
 pub(crate) fn store_user(site: &mut Site, name: &str, user: Option<&User>) {
+    if site.metadata(HAS_HAD_USERS).is_none() {
+        site.set_metadata(HAS_HAD_USERS, b"1");
+    }
+
     let rules = user.map(User::to_rules);
     site.set_shared_metadata(
         &[USER_PREFIX, name.as_bytes()].concat(),

@@ -91,7 +91,7 @@ impl User {
         self.needs_no_password
     }
 
-    pub(crate) fn has_password(&self, password: &str) -> bool {
+    fn has_password(&self, password: &str) -> bool {
         self.passwords.contains(&hash(password.as_bytes()))
     }
 
@@ -113,16 +113,6 @@ impl User {
             .into_iter()
             .collect();
         self.needs_no_password = password.is_none();
-    }
-
-    /// Replaces the password with the hash `former`. Returns false if there is none, or nothing changes.
-    pub(crate) fn replace_password(&mut self, former: &str, password: &str) -> bool {
-        let new = hash(password.as_bytes());
-        let is_replaced = new != former && self.remove_password(former).is_ok();
-        if is_replaced {
-            self.add_password(new);
-        }
-        is_replaced
     }
 
     /// Returns true if nothing is forbidden.

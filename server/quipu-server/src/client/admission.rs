@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quipu_site::{Placement, Publication, Site};
+use quipu_site::{JoinPending, Placement, Publication, Site};
 use quipu_store::{CommandSpec, Routing, flag};
 use tokio::time::sleep;
 
@@ -39,7 +39,8 @@ pub(super) enum Admission {
 /// availability, and pauses. As in Redis, a client that may not call a command learns nothing about the server's state.
 ///
 /// It also counts the command against the client's rate limit, and records a denial in `ACL LOG`. If the shard is
-/// unavailable while memory is full, it evicts keys, and lets the command retry if that has made room.
+/// unavailable while memory is full, it evicts keys, and lets the command retry if that has made room. A write also
+/// waits for a moment after a join.
 #[expect(clippy::inline_always, reason = "each command passes here")]
 #[inline(always)]
 pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) -> Result<Admission> {
@@ -78,7 +79,8 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
     }
 
     if let Err(error) = check_availability(server, server.shard(range)?, session, call) {
-        return Ok(if recheck_if_full(server, range) {
+        let has_just_joined = server.site(range)?.pending_join() == Some(JoinPending::Recent);
+        return Ok(if has_just_joined || recheck_if_full(server, range) {
             Admission::Wait
         } else {
             Admission::Refuse(error)

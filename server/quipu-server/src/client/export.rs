@@ -7,6 +7,8 @@ use std::path::Path;
 use quipu_rdb::{Writer, join};
 use quipu_site::Site;
 
+use crate::storage::files::create_data_file;
+
 /// The content that a client has chosen with `REPLCONF rdb-filter-only`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum ExportFilter {
@@ -30,12 +32,7 @@ pub(super) fn join_files(
     client: u64,
 ) -> io::Result<(File, u64)> {
     let path = directory.join(format!("export-{client}-unfinished"));
-    let file = File::options()
-        .read(true)
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .open(&path)?;
+    let file = create_data_file(&path)?;
     fs::remove_file(path)?;
 
     let mut file = join(files, BufWriter::new(file))?.into_inner()?;

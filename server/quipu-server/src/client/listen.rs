@@ -10,14 +10,12 @@ use tokio::sync::mpsc::Receiver;
 use tokio::task::{spawn_local, yield_now};
 
 use super::connection;
+use crate::net::auth::Greeting;
 use crate::net::stream::{Accepted, accept};
 use crate::net::unix::{BACKLOG, SocketFile};
 use crate::registry::{AdmitError, Client};
 use crate::server::ServerHandle;
 use crate::{Config, StartError};
-
-/// The number of further ports that are tried if the requested one is in use.
-const MAX_EXTRA_PORTS: u16 = 100;
 
 /// A socket that accepts clients.
 pub(crate) enum Listener {
@@ -38,7 +36,7 @@ pub(crate) async fn listen(config: &Config) -> Result<(Vec<Listener>, u16), Star
         all.extend(listeners.into_iter().map(Listener::Tls));
     }
     if !(config.has_only_tls() || config.has_only_unix_socket()) {
-        let (listeners, bound_port) = listen_plain(config)?;
+        let (listeners, bound_port) = listen_on(&config.bind, config.port)?;
         port = bound_port;
         all.extend(listeners.into_iter().map(Listener::Tcp));
     }
@@ -50,27 +48,6 @@ pub(crate) async fn listen(config: &Config) -> Result<(Vec<Listener>, u16), Star
     }
 
     Ok((all, port))
-}
-
-/// Listens on the port without TLS. If it is in use and `or_next_port` is set, takes the next free one.
-fn listen_plain(config: &Config) -> Result<(Vec<TcpListener>, u16), StartError> {
-    let last = if config.or_next_port {
-        config.port.saturating_add(MAX_EXTRA_PORTS)
-    } else {
-        config.port
-    };
-
-    let mut port = config.port;
-    loop {
-        match listen_on(&config.bind, port) {
-            Err(StartError::Listen(_, error))
-                if error.kind() == io::ErrorKind::AddrInUse && port < last =>
-            {
-                port += 1;
-            }
-            other => return other,
-        }
-    }
 }
 
 /// Listens on one port at all addresses. For port 0, the system chooses one at the first address.
@@ -142,6 +119,13 @@ pub(crate) struct Arrival {
     pub(super) origin: Origin,
     /// The commands that have arrived while the server loaded its data, and have no reply yet.
     pub(super) input: Vec<u8>,
+}
+
+impl Arrival {
+    /// Returns the greeting of another server, if that is the input.
+    pub(crate) fn greeting(&self) -> Option<Greeting> {
+        Greeting::parse(&self.input)
+    }
 }
 
 /// The addresses of a connection.

@@ -5,11 +5,12 @@
 //! application could repeat them after an error. They cannot run yet, because the users are part of the data.
 
 use std::sync::Mutex;
+use std::time::Duration;
 
 use quipu_store::{Output, flag};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::admission::SETUP_TIMEOUT;
 use super::commands::find;
@@ -31,6 +32,9 @@ const MAX_INPUT: usize = 128 << 10;
 
 /// The minimum number of bytes that a read can take.
 const READ_SIZE: usize = 4 << 10;
+
+/// The further time for a TLS handshake that is running when its connection is no longer [held](hold).
+const LATE_HANDSHAKE: Duration = Duration::from_millis(500);
 
 /// Answers a client until `is_loaded` becomes true. Returns its connection, unless that has ended.
 pub(crate) async fn serve(
@@ -79,6 +83,27 @@ pub(crate) async fn serve(
         origin,
         input,
     })
+}
+
+/// Reads from a connection until the time `end`, and answers nothing. Returns the connection, unless it has failed.
+pub(crate) async fn hold(
+    mut arrival: Arrival,
+    acceptor: Option<TlsAcceptor>,
+    end: Instant,
+) -> Option<Arrival> {
+    let opened = arrival
+        .socket
+        .open(acceptor, Tunables::default().tcp_keepalive);
+    let (mut reader, writer) = timeout_at(end + LATE_HANDSHAKE, opened).await.ok()?.ok()?;
+
+    // A client that has ended its input may still read the replies.
+    let input = &mut arrival.input;
+    let read =
+        async { while input.len() < MAX_INPUT && read_more(&mut reader, input).await.is_some() {} };
+    _ = timeout_at(end, read).await;
+
+    arrival.socket = Accepted::Open(Box::new((reader, writer)));
+    Some(arrival)
 }
 
 /// The step after some commands were answered.

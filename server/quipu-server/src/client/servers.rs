@@ -47,7 +47,7 @@ pub(super) async fn serve(
         }
     };
 
-    let secrets = accepted_secrets(&server.borrow(), service, &reader);
+    let secrets = accepted_secrets(&server.borrow(), service, &reader)?;
     auth::accept(service, &secrets, &mut reader, &mut writer).await?;
     match service {
         Service::Proxy => proxy::serve(server, reader, writer, address).await,
@@ -58,7 +58,11 @@ pub(super) async fn serve(
 }
 
 /// Returns the secrets that open a service on this connection. Proxies and relays exist only between sharded servers.
-fn accepted_secrets(server: &Server, service: Service, reader: &ReadEnd) -> Vec<String> {
+fn accepted_secrets(
+    server: &Server,
+    service: Service,
+    reader: &ReadEnd,
+) -> io::Result<Vec<String>> {
     let config = &server.global.config;
     let has_other_holders = config
         .ranges
@@ -66,8 +70,8 @@ fn accepted_secrets(server: &Server, service: Service, reader: &ReadEnd) -> Vec<
         .is_some_and(|holding| holding.processes.len() > 1 || config.shared_log.is_some());
     let is_offered = has_other_holders || service == Service::Probe;
     if !is_offered || !auth::is_transport_allowed(config, reader.session()) {
-        return Vec::new();
+        return Ok(Vec::new());
     }
 
-    auth::secrets(config)
+    server.secrets()
 }

@@ -42,8 +42,6 @@ pub struct Config {
     pub bind: Vec<IpAddr>,
     /// The port. 0 takes any free one, except that it disables this port if there is a Unix socket or a TLS port.
     pub port: u16,
-    /// True if the next free port is taken when this one is in use.
-    pub or_next_port: bool,
     /// A Unix socket for clients.
     pub unix_socket: Option<UnixSocket>,
     /// The data directory.
@@ -123,7 +121,6 @@ impl Default for Config {
             site: None,
             bind: vec![Ipv4Addr::LOCALHOST.into()],
             port: DEFAULT_PORT,
-            or_next_port: true,
             unix_socket: None,
             data: "./quipu-data".into(),
             peers: Vec::new(),
@@ -382,10 +379,7 @@ impl Config {
 
     /// Returns true if the server has no TCP port for clients. As in Redis, the port is then 0.
     pub const fn has_only_unix_socket(&self) -> bool {
-        self.unix_socket.is_some()
-            && self.tls.port.is_none()
-            && self.port == 0
-            && !self.or_next_port
+        self.unix_socket.is_some() && self.tls.port.is_none() && self.port == 0
     }
 
     /// Returns true if the server only reads the shared log, and is not a member of the cluster.
@@ -397,7 +391,7 @@ impl Config {
 
     /// Returns true if the TLS port is the only one. As in Redis, the ordinary port is then 0.
     pub const fn has_only_tls(&self) -> bool {
-        self.tls.port.is_some() && self.port == 0 && !self.or_next_port
+        self.tls.port.is_some() && self.port == 0
     }
 
     /// Returns the directory of a range, or that of all keys.

@@ -126,8 +126,10 @@ pub struct UnixSocket {
 pub struct Http {
     /// The address for clients.
     pub address: Option<SocketAddr>,
-    /// The address that serves only `/metrics`, `/health` and `/ready`, and needs no password.
+    /// The address that serves only `/metrics`, `/health` and `/ready`.
     pub metrics: Option<SocketAddr>,
+    /// True if `/metrics` needs a user's password at every address. The probes never do.
+    pub metrics_login: bool,
     /// Origins whose web pages may use the server, such as `https://shop.example`.
     pub origins: Vec<String>,
     /// The secrets with which access tokens (JWTs) may be signed. There are two while one replaces the other.

@@ -59,8 +59,10 @@ const CORS_HEADERS: [(HeaderName, &str); 5] = [
 pub(super) struct Rules {
     /// The origins whose pages may use the server.
     pub(super) origins: Vec<String>,
-    /// True for the address that serves only metrics: nobody needs a password there.
+    /// True for the address that serves only metrics and probes.
     pub(super) is_for_metrics: bool,
+    /// True if nobody needs a password, which only that address allows.
+    pub(super) is_public: bool,
     /// True if only programs on this machine can reach the address.
     pub(super) is_local: bool,
     pub(super) token_secrets: Vec<String>,
@@ -106,7 +108,7 @@ impl Rules {
         }
 
         // True if the request is served without a password. A metrics address that is not local accepts any host name.
-        let is_open = if self.is_for_metrics {
+        let is_open = if self.is_public {
             self.is_local
         } else {
             let command = request

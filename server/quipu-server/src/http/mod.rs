@@ -124,7 +124,7 @@ fn endpoints() -> Vec<Endpoint> {
 
 /// Listens on the addresses. Also returns a log line for each. `has_tls` is true if there is a certificate.
 ///
-/// The address for metrics takes no password. Without `tls-metrics` it accepts plain HTTP, which probes speak.
+/// Without `tls-metrics`, the address for metrics accepts plain HTTP, which probes speak.
 pub(crate) async fn listen(
     config: &Config,
     has_tls: bool,
@@ -155,6 +155,7 @@ pub(crate) async fn listen(
         let rules = Rules {
             origins,
             is_for_metrics,
+            is_public: is_for_metrics && !http.metrics_login,
             is_local: address.ip().is_loopback(),
             token_secrets: http.token_secrets.clone(),
         };

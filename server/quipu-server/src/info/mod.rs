@@ -245,6 +245,8 @@ server_status! {
         ids_kept_for: ",",
         /// The sites for which the cluster keeps an older format.
         format_kept_for: ",",
+        /// The members that have announced their stop.
+        sites_stopped: ",",
         /// The sites that were forgotten during an upgrade, and may return.
         forgotten_before_format_9: ",",
         /// The addresses that must answer before a new cluster forms.

@@ -1,10 +1,12 @@
 //! The background tasks of the server and of each shard. Those of a shard end when it moves away.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
+use tokio::signal::unix::Signal;
 use tokio::task::{JoinHandle, LocalSet, spawn_blocking, spawn_local, yield_now};
 use tokio::time::{MissedTickBehavior, sleep};
 
@@ -16,7 +18,7 @@ use crate::replication::{handshake, probe, shared_log};
 use crate::server::Server;
 use crate::server::eviction::{enforce_maxmemory, is_eviction_blocked};
 use crate::server::handle::{ServerHandle, ShardHandle, ShardMoved, wait_for_script};
-use crate::settings::comparison::FileComparison;
+use crate::settings::comparison::{FileComparison, present_user_lines};
 use crate::shard::saves::{chunk_queue, write_rdb};
 use crate::shard::{Shard, ShardHost};
 use crate::tasks::{TICK, essential, spawn};
@@ -263,6 +265,25 @@ async fn compare_settings(server: ServerHandle) {
     loop {
         sleep(delay(RELOAD_INTERVAL)).await;
         comparison.update(&mut server.borrow_mut());
+    }
+}
+
+/// Does the work of `ACL LOAD` at each signal. An operator who has lost all passwords needs that.
+pub(crate) async fn load_users_on(mut signal: Signal, server: ServerHandle) {
+    while signal.recv().await.is_some() {
+        wait_for_script(&server).await;
+        let server = &mut *server.borrow_mut();
+        let load = |server: &mut Server| -> Result<(), Box<dyn Error>> {
+            let lines = present_user_lines(server)?;
+            for range in server.shards.ranges() {
+                server.load_users(range, &lines)?;
+            }
+            Ok(())
+        };
+        if let Err(error) = load(server) {
+            let message = format!("the configured users are not in effect: {error}");
+            server.global.logger.warn(message);
+        }
     }
 }
 

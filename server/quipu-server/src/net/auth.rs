@@ -126,12 +126,6 @@ pub(crate) fn challenge() -> io::Result<u128> {
     Ok(u128::from_le_bytes(bytes))
 }
 
-/// Returns the accepted secrets: at least one, which is empty in a cluster without a secret.
-pub(crate) fn secrets(config: &Config) -> Vec<String> {
-    let none = (!config.has_secret()).then_some("");
-    config.secrets().chain(none).map(str::to_owned).collect()
-}
-
 /// Returns true if `tls-cluster` allows a server to use this connection.
 pub(crate) fn is_transport_allowed(config: &Config, tls: Option<&TlsSession>) -> bool {
     config.tls.cluster != TlsRule::Yes || tls.is_some_and(|session| session.has_certificate)

@@ -10,6 +10,7 @@ use super::source::SourceDir;
 use super::target::{TargetDir, check_finished};
 use crate::error::StartError;
 use crate::storage::files::Directory;
+use crate::storage::watermark::Watermark;
 
 /// Writes what is valid in a corrupt data directory into a new one, and calls `progress` with the name of
 /// each file. `site` replaces the stored name of the site. With `alone`, the site continues without the others of its
@@ -38,7 +39,8 @@ pub fn repair(
         .or_else(|| read_name(&from).ok().flatten())
         .unwrap_or_default();
     let me = alone.then(|| ReplicaId::new(NodeName::new(&name), fastrand::u64(1..)));
-    let mut repaired = data_dir::repair(&from, &Directory(target.path.clone()), site, me, progress)
+    let to = Directory(target.path.clone());
+    let mut repaired = data_dir::repair(&from, &to, Watermark::read(corrupt), site, me, progress)
         .map_err(|error| StartError::Directory(corrupt.to_owned(), error))?;
     repaired.lacks_manifest |= check_finished(corrupt).is_err();
 

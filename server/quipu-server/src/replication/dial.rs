@@ -26,7 +26,7 @@ pub(crate) async fn open(
     let greeting = Greeting::Service(service).encode();
     let (mut reader, mut writer) =
         greet(server, connect_tcp(address).await?, address, &greeting).await?;
-    let secret = auth::secrets(&server.borrow().global.config).swap_remove(0);
+    let secret = server.borrow().secrets()?.swap_remove(0);
     auth::initiate(service, &secret, &mut reader, &mut writer).await?;
     Ok((reader, writer))
 }

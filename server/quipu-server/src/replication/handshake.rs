@@ -41,6 +41,10 @@ const MAX_HELLO: usize = 16 << 10;
 /// The name under which refused servers are logged. Their own names are not authenticated.
 pub(super) const STRANGER: &str = "an unknown server";
 
+/// The reason for which a server with a login and no secret has no links.
+const NEEDS_SECRET: &str =
+    "refused, because this server has a login but no secret: give all sites the same --secret-file";
+
 /// The time for which a stop waits for all links.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -100,7 +104,7 @@ pub(crate) async fn accept(
         return Err(ErrorKind::PermissionDenied.into());
     }
 
-    let secret = auth::secrets(&shard.global().config).swap_remove(0);
+    let secret = shard.server().borrow().secrets()?.swap_remove(0);
     let answer = acceptor_proof(&secret, &theirs, transport).into_bytes();
     let ours = own_hello(&shard, answer.into_vec())?;
     send(&mut writer, &ByteBuf::from(ours.encode())).await?;
@@ -111,10 +115,12 @@ pub(crate) async fn accept(
         return refuse_release(&shard, reader, writer, &reason.text).await;
     }
     if !dialer_proof(&secret, &ours, transport).matches(&answer) {
-        shard
-            .get()?
-            .logger
-            .log_link_state(STRANGER, "refused, because it has another secret");
+        let reason = if shard.server().borrow().lacks_secret() {
+            NEEDS_SECRET
+        } else {
+            "refused, because it has another secret"
+        };
+        shard.get()?.logger.log_link_state(STRANGER, reason);
         return Err(ErrorKind::PermissionDenied.into());
     }
 
@@ -198,6 +204,9 @@ fn record_mismatch(shard: &ShardHandle, ours: &Hello, theirs: &Hello) -> Result<
 /// Connects to a site and stays linked until one end stops. Fails if the connection or the authentication fails.
 /// Returns `Ok` without a new link if the sites are already linked, or in the cases of [`ends_after_hellos`].
 async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
+    if shard.server().borrow().lacks_secret() {
+        return Err(io::Error::new(ErrorKind::PermissionDenied, NEEDS_SECRET));
+    }
     let ours = own_hello(&shard, Vec::new())?;
     let sent_at = clock::now();
 
@@ -255,10 +264,8 @@ async fn authenticate(
 
     let is_proven =
         |secret: &String| acceptor_proof(secret, ours, transport).matches(&theirs.proof);
-    let Some(secret) = auth::secrets(&shard.global().config)
-        .into_iter()
-        .find(is_proven)
-    else {
+    let secrets = shard.server().borrow().secrets()?;
+    let Some(secret) = secrets.into_iter().find(is_proven) else {
         record_mismatch(&shard, ours, &theirs)?;
         // An empty proof tells the other end that the secrets differ. It then closes the connection.
         send(&mut writer, &ByteBuf::new()).await?;

@@ -1,12 +1,11 @@
 //! The users in a site's configuration, and the rules for when they replace the cluster's stored users.
 //!
-//! Users are replicated data, but each site has its own *source* of users: an ACL file or `user` lines. A site applies
-//! its source at startup only if the operator has changed it. Otherwise every restart would undo the changes made at
-//! other sites. To detect a change, the store records the source that each site has last *applied*, and the *latest*
-//! source that any site has loaded or saved.
+//! Users are replicated data, but each site has its own *source* of users: an ACL file or `user` lines. A start applies
+//! the source only to a cluster that has never had users. Otherwise an outdated file would bring a retired password back.
+//! Later changes need `ACL LOAD`.
 //!
-//! No source may cause a [`Lockout`]. A start then fails. If the site learns its cluster's users only later, it keeps
-//! those, and reports drift.
+//! No source may cause a [`Lockout`]. A start then fails. If the site joins its cluster only later, it keeps that
+//! cluster's users, and reports drift.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,9 +15,9 @@ use std::sync::Arc;
 use quipu_site::Site;
 
 use super::Server;
-use crate::acl::file::{self, UserSource, UserSourceKind};
+use crate::acl::file::{self, UserSource};
 use crate::acl::lockout::{self, Lockout};
-use crate::acl::{Catalog, DEFAULT, User, UserError, Users, stored_users};
+use crate::acl::{Catalog, DEFAULT, User, UserError, has_users, stored_users};
 use crate::config::{Config, files};
 use crate::registry::Client;
 
@@ -30,38 +29,16 @@ pub(super) struct Pending {
 }
 
 impl Pending {
-    /// Returns true if the configured users are meant to replace the stored ones.
-    fn is_change(&self, catalog: &'static Catalog, site: &Site, config: &Config) -> bool {
-        let source = &self.source;
-        if site.is_read_replica() {
-            return false;
-        }
-
-        match (source.kind, file::applied_at(site)) {
-            (UserSourceKind::None, _) => false,
-            // The last `user` line may have been removed, or there never was one.
-            (UserSourceKind::Lines, applied) if source.users.is_empty() => {
-                applied.is_some_and(|applied| {
-                    applied.kind == UserSourceKind::Lines && !applied.matches(source)
-                })
-            }
-            (_, Some(applied)) => !applied.matches(source) && !file::is_latest(site, source),
-            // The site that has created the cluster may have had a damaged file.
-            (_, None) if self.is_new => {
-                let has_login = |users| Users::new(catalog, users, config).has_login();
-                let is_rescue =
-                    !has_login(stored_users(catalog, site)) && has_login(source.users.clone());
-                !source.users.is_empty() && (!file::has_users(site) || is_rescue)
-            }
-            (_, None) => !file::is_latest(site, source),
-        }
+    /// Returns true if the configured users become the first ones of the cluster.
+    fn applies_to(&self, site: &Site) -> bool {
+        !self.source.users.is_empty() && !site.is_read_replica() && !has_users(site)
     }
 
-    /// Returns the lockout that the configured users would cause as a change.
+    /// Returns the lockout that the configured users would cause.
     fn lockout(&self, catalog: &'static Catalog, site: &Site, config: &Config) -> Option<Lockout> {
         // The first users of a new cluster can be any.
         let is_new_cluster = self.is_new && site.keyspace_stats().keys == 0;
-        let applies = !is_new_cluster && self.is_change(catalog, site, config);
+        let applies = !is_new_cluster && self.applies_to(site);
         applies.then(|| find_lockout(catalog, site, config, &self.source))?
     }
 
@@ -74,8 +51,7 @@ impl Pending {
         config: &Config,
     ) -> Option<&BTreeMap<String, User>> {
         let is_in_effect = site.is_loading()
-            || self.is_change(catalog, site, config)
-                && self.lockout(catalog, site, config).is_none();
+            || self.applies_to(site) && self.lockout(catalog, site, config).is_none();
         is_in_effect.then_some(&self.source.users)
     }
 }
@@ -87,7 +63,7 @@ pub(super) fn find_lockout(
     config: &Config,
     source: &UserSource,
 ) -> Option<Lockout> {
-    if !file::has_users(site) && site.members().len() <= 1 {
+    if !has_users(site) && site.members().len() <= 1 {
         return None;
     }
     lockout::find(catalog, stored_users(catalog, site), &source.users, config)
@@ -98,7 +74,8 @@ impl Server {
     /// Until then, [`Pending::provisional_users`] decides which users are in effect. Fails if they are invalid, or would
     /// cause a lockout.
     pub(crate) fn load_configured_users(&mut self, range: u16) -> Result<(), UserError> {
-        let source = UserSource::of(self.acl.catalog(), &self.global.config)?;
+        let config = &self.global.config;
+        let source = UserSource::read(self.acl.catalog(), config, &config.users)?;
         let Some(site) = self.shards.get(range).map(|shard| shard.host.site()) else {
             return Ok(());
         };
@@ -111,7 +88,8 @@ impl Server {
         if let Some(lockout) = pending.lockout(self.acl.catalog(), site, &self.global.config) {
             return Err(UserError::Lockout(source.name.clone(), lockout));
         }
-        if source.kind == UserSourceKind::File
+        if config.acl_file.is_some()
+            && !has_users(site)
             && source.users.is_empty()
             && range == self.shards.first().range()
         {
@@ -139,11 +117,11 @@ impl Server {
                 continue;
             };
 
-            // A restored directory has an old record of the file, so it would mistake an outdated file for a newly
-            // edited one.
-            let is_restored = shard.host.site().is_behind() && !self.pending_users[&range].is_new;
-            let is_ready = !shard.host.site().is_loading()
-                && (shard.host.site().is_read_replica() || !is_restored && shard.accepts_writes());
+            // A restored directory can be older than the cluster's users.
+            let (site, pending) = (shard.host.site(), &self.pending_users[&range]);
+            let is_restored = site.is_behind() && !pending.is_new;
+            let is_ready = !site.is_loading()
+                && (!pending.applies_to(site) || !is_restored && shard.accepts_writes());
             if is_ready && let Some(pending) = self.pending_users.remove(&range) {
                 self.apply_pending(range, &pending);
             }
@@ -191,48 +169,26 @@ impl Server {
         {
             self.global.logger.warn(
                 "`requirepass` has no effect, because the user `default` has another password: change that with \
-                 CONFIG SET requirepass, or in the user's line",
+                 CONFIG SET requirepass, or with ACL LOAD",
             );
         }
     }
 
-    /// Replaces the stored users if the source has changed, or else only records the source as applied. Then propagates
-    /// a changed `requirepass`. Does nothing at a read replica.
+    /// Stores the pending users of a range, if they are its first ones.
     fn apply_to_store(&mut self, range: u16, pending: &Pending) -> Result<(), UserError> {
-        let site = self
-            .shards
-            .get(range)
-            .ok_or(UserError::RangeMoved)?
-            .host
-            .site();
-        let (catalog, config) = (self.acl.catalog(), &self.global.config);
-        let source = &pending.source;
-
-        if site.is_read_replica() {
-            return Ok(());
+        let site = self.site(range).map_err(|_| UserError::RangeMoved)?;
+        if let Some(lockout) = pending.lockout(self.acl.catalog(), site, &self.global.config) {
+            return Err(UserError::Lockout(pending.source.name.clone(), lockout));
         }
-
-        if let Some(lockout) = pending.lockout(catalog, site, config) {
-            return Err(UserError::Lockout(source.name.clone(), lockout));
+        if pending.applies_to(site) {
+            self.replace_users(range, &pending.source)?;
         }
-        if pending.is_change(catalog, site, config) {
-            self.replace_users(range, source)?;
-        } else {
-            if pending.is_new && !source.users.is_empty() && !file::is_latest(site, source) {
-                self.global.logger.warn(format!(
-                    "this site has taken the users of its cluster, not those of {}: ACL LIST shows them",
-                    source.name
-                ));
-            }
-            self.record_applied(range, source);
-        }
-
-        self.propagate_password_change(range)
+        Ok(())
     }
 
-    /// Replaces all users with those of the ACL file, unless that would cause a lockout.
-    pub(crate) fn load_acl_file(&mut self, range: u16, path: &Path) -> Result<(), UserError> {
-        let source = UserSource::file(self.acl.catalog(), path)?;
+    /// Replaces all users with those of the ACL file, or else of these `user` lines, unless that would cause a lockout.
+    pub(crate) fn load_users(&mut self, range: u16, lines: &str) -> Result<(), UserError> {
+        let source = UserSource::read(self.acl.catalog(), &self.global.config, lines)?;
         if let Ok(site) = self.site(range)
             && !site.is_loading()
         {
@@ -245,7 +201,7 @@ impl Server {
         self.replace_users(range, &source)
     }
 
-    /// Replaces all stored users with those of a source, and records the source as the latest.
+    /// Replaces all stored users with those of a source.
     fn replace_users(&mut self, range: u16, source: &UserSource) -> Result<(), UserError> {
         let site = self
             .shards
@@ -266,7 +222,9 @@ impl Server {
             .map(|(name, user)| (name.as_str(), Some(user)));
         let changes: Vec<_> = removals.chain(updates).collect();
         self.store_users(range, &changes)?;
-        self.record_latest(range, source);
+        if let Some(shard) = self.shards.get_mut(range) {
+            shard.request_commit();
+        }
 
         self.global.logger.notice(format!(
             "the users of all sites are now those of {}: {} defined, {} removed",
@@ -285,8 +243,8 @@ impl Server {
         Ok(())
     }
 
-    /// Writes all users into the ACL file, and records it as the latest source.
-    pub(crate) fn save_acl_file(&mut self, range: u16, path: &Path) -> std::io::Result<()> {
+    /// Writes all users into the ACL file.
+    pub(crate) fn save_acl_file(&self, path: &Path) -> std::io::Result<()> {
         let text = self.acl.users().text();
         if text.contains(char::REPLACEMENT_CHARACTER) {
             return Err(std::io::Error::other(
@@ -294,10 +252,7 @@ impl Server {
             ));
         }
 
-        let source = UserSource::saved(UserSourceKind::File, text);
-        files::replace(path, &source.content)?;
-        self.record_latest(range, &source);
-        Ok(())
+        files::replace(path, text.as_bytes())
     }
 
     /// Returns the `user` lines that `CONFIG REWRITE` must write. Returns `None` if the configured lines are current or
@@ -311,18 +266,14 @@ impl Server {
         }
 
         let text = file::text(stored_users(catalog, site).iter());
-        let configured = UserSource::of(catalog, config).ok()?;
+        let configured = UserSource::read(catalog, config, &config.users).ok()?;
         (text != file::text(configured.users.iter())).then_some(text)
     }
 
     /// Records that the configuration file now has these `user` lines.
     pub(crate) fn record_user_lines(&mut self, text: String) {
-        self.global.config.users.clone_from(&text);
+        self.global.config.users = text;
         self.drift.user_lines = None;
-        let source = UserSource::saved(UserSourceKind::Lines, text);
-        for range in self.shards.ranges() {
-            self.record_latest(range, &source);
-        }
     }
 
     /// Makes `requirepass` the only password of the stored user `default`, unless that user needs no password.
@@ -336,63 +287,5 @@ impl Server {
 
         default.set_password(self.global.config.password.as_deref());
         self.store_users(first.range(), &[(DEFAULT, Some(&default))])
-    }
-
-    /// Replaces the site's previous `requirepass` with the current one among the passwords of `default`, if it is
-    /// there.
-    fn propagate_password_change(&mut self, range: u16) -> Result<(), UserError> {
-        let Some(password) = &self.global.config.password else {
-            return Ok(());
-        };
-        let Some(site) = self.shards.get(range).map(|shard| shard.host.site()) else {
-            return Ok(());
-        };
-        let Some(mut default) = stored_users(self.acl.catalog(), site).remove(DEFAULT) else {
-            return Ok(());
-        };
-
-        let former = file::password_at(site);
-        if former.is_some_and(|former| default.replace_password(&former, password)) {
-            self.store_users(range, &[(DEFAULT, Some(&default))])?;
-            self.global.logger.notice(
-                "`requirepass` has changed, and so has the password of `default` at all sites",
-            );
-        }
-        self.record_password(range);
-        Ok(())
-    }
-
-    /// Records the hash of `requirepass`, so that a later start can detect a change. It is recorded only if `default`
-    /// has that password, because the other sites then know the hash anyway.
-    pub(super) fn record_password(&mut self, range: u16) {
-        let Some(password) = &self.global.config.password else {
-            return;
-        };
-        let Some(shard) = self.shards.get_mut(range) else {
-            return;
-        };
-
-        let default = stored_users(self.acl.catalog(), shard.host.site()).remove(DEFAULT);
-        if default.is_some_and(|default| default.has_password(password)) {
-            file::record_password(shard.host.site_mut(), password);
-        }
-    }
-
-    /// Records a source as the cluster's latest one, and as applied by this site. Does nothing at a read replica.
-    fn record_latest(&mut self, range: u16, source: &UserSource) {
-        if let Some(shard) = self.shards.get_mut(range)
-            && !shard.host.site().is_read_replica()
-        {
-            file::record_latest(shard.host.site_mut(), source);
-            self.record_applied(range, source);
-        }
-    }
-
-    /// Records that this site has applied a source, so that a restart does not apply it again.
-    fn record_applied(&mut self, range: u16, source: &UserSource) {
-        if let Some(shard) = self.shards.get_mut(range) {
-            file::record_applied(shard.host.site_mut(), source);
-            shard.request_commit();
-        }
     }
 }

@@ -5,11 +5,13 @@
 
 use quipu_site::TopicKind;
 use quipu_store::{CommandSpec, ErrorReply};
+use std::io;
 
 use super::Server;
 use crate::acl::{
     Acl, CallContext, Denial, User, UserError, denial_error, sort_option_error, store_user,
 };
+use crate::net::auth;
 use crate::registry::Client;
 use crate::shard::Global;
 use crate::shard::script::gauges;
@@ -104,6 +106,24 @@ impl<'a> AclCheck<'a> {
 }
 
 impl Server {
+    /// Returns true if a client needs a login, but another server would need no secret. No server may connect then.
+    pub(crate) fn lacks_secret(&self) -> bool {
+        !self.global.config.has_secret() && self.acl.users().restrict_strangers()
+    }
+
+    /// Returns the secrets that other servers can prove: at least one. Without a configured secret, that is an empty
+    /// one, or one that nobody knows if the server [needs one](Self::lacks_secret).
+    pub(crate) fn secrets(&self) -> io::Result<Vec<String>> {
+        let config = &self.global.config;
+        Ok(if config.has_secret() {
+            config.secrets().map(str::to_owned).collect()
+        } else if self.lacks_secret() {
+            vec![auth::challenge()?.to_string()]
+        } else {
+            vec![String::new()]
+        })
+    }
+
     /// Fails if the client's user may not run a command. `AclCheck` says which denials enter `ACL LOG`.
     #[inline]
     pub(crate) fn check_permission(
@@ -148,7 +168,6 @@ impl Server {
         for (name, user) in users {
             store_user(shard.host.site_mut(), name, *user);
         }
-        self.record_password(range);
         self.reload_users();
         Ok(())
     }

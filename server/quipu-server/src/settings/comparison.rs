@@ -15,6 +15,30 @@ use crate::config::{FileValues, SettingsFile, size};
 use crate::server::Server;
 use crate::server::drift::{Check, Drift};
 
+/// The reason why `ACL LOAD` has nothing to load.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NoUsers {
+    #[error("the configuration has neither `aclfile` nor `user` lines")]
+    Unconfigured,
+    /// The cause is left out, because it can quote a password.
+    #[error("the configuration file is unreadable or invalid")]
+    Invalid,
+}
+
+/// Returns the `user` lines as the configuration has them now. With an ACL file, there are none.
+pub(crate) fn present_user_lines(server: &Server) -> Result<String, NoUsers> {
+    let config = &server.global.config;
+    let lines = match config.file.as_ref().filter(|file| file.is_regular) {
+        _ if config.acl_file.is_some() => return Ok(String::new()),
+        Some(file) => read_again(file).map_err(|_| NoUsers::Invalid)?.1,
+        None => config.users.clone(),
+    };
+    if lines.is_empty() && config.users.is_empty() {
+        return Err(NoUsers::Unconfigured);
+    }
+    Ok(lines)
+}
+
 /// The state of the comparison between two rounds.
 #[derive(Default)]
 pub(crate) struct FileComparison {

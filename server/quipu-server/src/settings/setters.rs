@@ -5,7 +5,7 @@
 use quipu_site::{EvictionSettings, LfuSettings, Role, Site};
 
 use super::error::SettingError;
-use super::values::{bytes, natural, parse, permissions, positive, yes_no};
+use super::values::{bytes, natural, permissions, positive, yes_no};
 use crate::config::network::SharedLog;
 use crate::config::{Config, size};
 use crate::logging::Level;
@@ -13,12 +13,6 @@ use crate::net::limits::reserve_files;
 use crate::net::resp::MAX_ARG_LENGTH;
 use crate::server::Server;
 use crate::slots::numbers;
-
-pub(super) fn port(config: &mut Config, text: &str) -> Result<(), SettingError> {
-    config.port = parse(text)?;
-    config.or_next_port = false;
-    Ok(())
-}
 
 /// Has no effect without a socket. As in Redis, 0 leaves the permissions to the umask.
 pub(super) fn socket_permissions(config: &mut Config, text: &str) -> Result<(), SettingError> {

@@ -74,8 +74,8 @@ const NETWORK: &[Setting] = &[
         .help("Port for clients and other sites")
         .details("With --tls-port or --unixsocket, 0 disables this port. Without either, 0 opens a free port that the \
                   operating system chooses.")
-        .default("6379, or the next free one")
-        .at_start(setters::port)
+        .default("6379")
+        .at_start(|config, text| parse(text).map(|port| config.port = port))
         .get(|server| if config(server).has_only_tls() { 0 } else { server.startup.port }.show()),
 
     setting("bind", "ADDRESS").arity(SpacedList)
@@ -579,9 +579,15 @@ const MONITORING: &[Setting] = &[
         .field(fixed!(config.service.log_format, values::log_format)),
 
     setting("metrics", "[ADDRESS:]PORT")
-        .help("Port, or address and port, that serves only /metrics for Prometheus, /health and /ready, without a password")
+        .help("Port, or address and port, that serves only /metrics for Prometheus, /health and /ready")
         .see("[Metrics](../server/monitoring.md#metrics)")
         .field(fixed!(config.http.metrics, values::listen_address)),
+
+    setting("metrics-login", "yes|no")
+        .help("Whether /metrics needs the password of a user; /health and /ready never do")
+        .default("no")
+        .see("[Metrics](../server/monitoring.md#metrics)")
+        .field(fixed!(config.http.metrics_login, yes_no)),
 
     setting("slowlog-log-slower-than", "MICROSECONDS")
         .help("Run time from which SLOWLOG records a command; -1 disables it")

@@ -145,7 +145,7 @@ fn a_flag_overrides_a_variable_then_the_file_then_the_image() {
     assert_eq!(port("port 1", "QUIPU_PORT none", ""), 1);
     assert_eq!(port("port", variables, "port 3"), 3);
     assert_eq!(port("", "QUIPU_PORT", "port 3"), 3);
-    assert!(config("port", "", "port 3; port").or_next_port);
+    assert_eq!(port("port", "", "port 3; port"), 6379);
 }
 
 #[test]

@@ -3,6 +3,8 @@
 use std::io;
 use std::sync::Arc;
 
+use quipu_crdt::NodeName;
+use quipu_site::JoinPending;
 use quipu_store::ErrorReply;
 
 /// The state that keeps a shard from running a command on keys. It is displayed as the error reply.
@@ -32,11 +34,28 @@ pub(crate) enum Unavailable {
     #[error("READONLY You can't write against a read only replica.")]
     ReadOnly,
     #[error(
+        "LOADING this site accepts writes once a member has recorded its join: connect it to one, or remove lost members with `quipu forget`"
+    )]
+    JoinUnrecorded,
+    #[error(
+        "MISCONF this site and {0} would generate the same stream IDs: remove it with `quipu forget`, and let it join under another name"
+    )]
+    NameCollides(NodeName),
+    #[error(
         "MISCONF the shared log cannot be reached: writes are refused until it can (fsync log)"
     )]
     SharedLogUnreachable,
     #[error("MISCONF the write-ahead log cannot be written ({0}): writes are refused until it can")]
     WalUnwritable(Arc<io::Error>),
+}
+
+impl From<JoinPending> for Unavailable {
+    fn from(pending: JoinPending) -> Self {
+        match pending {
+            JoinPending::Recent | JoinPending::Unrecorded => Self::JoinUnrecorded,
+            JoinPending::Collides(other) => Self::NameCollides(other),
+        }
+    }
 }
 
 impl From<Unavailable> for ErrorReply {

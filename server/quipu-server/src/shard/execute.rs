@@ -206,7 +206,9 @@ impl Shard {
     #[inline(always)]
     pub(crate) fn check_available(&self, writes: bool, grows: bool) -> Result<(), Unavailable> {
         let rejection = self.host.site().rejection(grows);
-        if rejection.is_none() && !(writes && self.host.refuses_writes()) {
+        let refuses_writes =
+            || self.host.refuses_writes() || self.host.site().pending_join().is_some();
+        if rejection.is_none() && !(writes && refuses_writes()) {
             return Ok(());
         }
         self.explain_unavailability(rejection)
@@ -268,6 +270,7 @@ impl Shard {
             }
             Some(Rejection::Loading) => Unavailable::Loading,
             Some(Rejection::Full) => Unavailable::OutOfMemory,
+            _ if let Some(pending) = self.host.site().pending_join() => pending.into(),
             _ if self.host.site().is_read_replica() => Unavailable::ReadOnly,
             Some(Rejection::DiskFull) => Unavailable::DiskFull,
             None if self.host.lacks_shared_log() => Unavailable::SharedLogUnreachable,

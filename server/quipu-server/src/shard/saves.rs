@@ -13,6 +13,7 @@ use quipu_site::Site;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use crate::clock;
+use crate::storage::files::create_data_file;
 
 /// The name of the file in the data directory.
 pub(crate) const NAME: &str = "dump.rdb";
@@ -194,7 +195,7 @@ pub(crate) fn write_rdb(
 }
 
 fn write_to(path: &Path, version: u16, chunks: &Receiver<Chunk>) -> io::Result<()> {
-    let file = File::create(path)?;
+    let file = create_data_file(path)?;
     let mut writer = Writer::with_version(BufWriter::new(&file), version)?;
     let mut unsynced = 0;
 

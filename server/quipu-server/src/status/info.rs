@@ -617,6 +617,10 @@ fn replication(server: &Server, info: &mut InfoText) {
     ]);
 
     info.format_kept_for(site.outdated());
+    let stopped = site.stopped_members();
+    if !stopped.is_empty() {
+        info.sites_stopped(stopped);
+    }
 
     let homes = super::home_statuses(shards).into_iter();
     info.homes(homes.map(|(site, status)| HomeInfo {

@@ -22,13 +22,13 @@ use crate::server::{Server, Shards};
 use crate::shard::Shard;
 
 /// The response body for scrapers on other machines.
-const LOCAL_ONLY: &str = "This port does not serve metrics to other machines.\n\
+const LOCAL_ONLY: &str = "This port does not serve metrics to other machines, or with a login.\n\
     Start the server with --metrics ADDRESS:PORT, and scrape that address.\n";
 
 /// Returns the HTTP response to a scraper that has connected to the port for clients. A scraper without a loopback
-/// address gets a 401.
+/// address gets a 401, and so does any with `metrics-login`.
 pub(crate) fn response(server: &mut Server, client: &Client) -> Vec<u8> {
-    let (status, text) = if is_local(&client.address) {
+    let (status, text) = if is_local(&client.address) && !server.global.config.http.metrics_login {
         ("200 OK", text(server))
     } else {
         ("401 Unauthorized", LOCAL_ONLY.to_owned())

@@ -36,6 +36,44 @@ pub(crate) fn create_private_dir(path: &Path) -> io::Result<()> {
     parents.try_for_each(|parent| fs::File::open(parent)?.sync_all())
 }
 
+/// Creates an empty file for data, in place of any other with this path.
+pub(crate) fn create_data_file(path: &Path) -> io::Result<fs::File> {
+    // An old file would keep its permissions, and pass on the errors of its syncs.
+    remove_if_present(path)?;
+    OpenOptions::new()
+        .read(true)
+        .append(true)
+        .create_new(true)
+        .mode(FILE_MODE)
+        .open(path)
+}
+
+fn remove_if_present(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}
+
+impl OpenFile {
+    /// Fails if `name` in its directory no longer leads to this file. A start would then not find what is written to it.
+    pub(super) fn check_in_place(&self, name: &str) -> io::Result<()> {
+        let path = self.1.join(name);
+        let identity = |file: fs::Metadata| (file.dev(), file.ino());
+        let found = match fs::metadata(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            found => Some(identity(found?)),
+        };
+        if found == Some(identity(self.0.metadata()?)) {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "`{}` was deleted, moved or replaced",
+            path.display()
+        )))
+    }
+}
+
 impl Files for Directory {
     type File = OpenFile;
 
@@ -56,15 +94,7 @@ impl Files for Directory {
     }
 
     fn create(&self, name: &str) -> io::Result<OpenFile> {
-        // A new file does not inherit the sync errors of the old one.
-        self.remove(name)?;
-        let mut options = OpenOptions::new();
-        options
-            .read(true)
-            .append(true)
-            .create_new(true)
-            .mode(FILE_MODE);
-        let file = with_reserve(&self.0, || options.open(self.0.join(name)))?;
+        let file = with_reserve(&self.0, || create_data_file(&self.0.join(name)))?;
         Ok(OpenFile(Arc::new(file), self.0.as_path().into()))
     }
 
@@ -73,10 +103,7 @@ impl Files for Directory {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        match fs::remove_file(self.0.join(name)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+        remove_if_present(&self.0.join(name))
     }
 
     fn sync(&self) -> io::Result<()> {

@@ -45,8 +45,9 @@ pub(crate) struct Recovered {
 
 /// Locks and reads a data directory, or creates it, and starts its disk threads. `on_read` gets the size of each read.
 ///
-/// Also writes to it: saves the site's name, and truncates a torn tail of the WAL. A directory whose WAL has lost
-/// synced bytes gets a new id, and the site thereby loses its vote until a leader adds it again.
+/// Also writes to it: saves the site's name, and truncates a torn tail of the WAL. Fails before that if the WAL
+/// has lost synced bytes. A member whose WAL only ends too early starts as after a repair: it gets a new id, and thereby
+/// loses its vote until a leader adds it again.
 ///
 /// An existing directory usually opens on a full disk too. The site then serves reads, and refuses writes.
 pub(crate) fn recover(
@@ -79,8 +80,13 @@ pub(crate) fn recover(
         tail,
         lacks_snapshot,
         is_torn,
+        has_later_records,
         mut notes,
     } = open(&metered, me, incarnation).map_err(unreadable)?;
+    let synced = Watermark::read(dir);
+    if has_later_records || !content.has_other_members() && config.shared_log.is_none() {
+        tail.check_reaches(synced).map_err(unreadable)?;
+    }
     if lacks_snapshot && config.peers.is_empty() {
         return Err(StartError::LacksSnapshot(dir.to_path_buf()));
     }
@@ -112,7 +118,7 @@ pub(crate) fn recover(
         Err(error) => return Err(unusable(dir)(error)),
     }
 
-    if let lost @ 1.. = Watermark::read(dir).saturating_sub(writer.end()) {
+    if let lost @ 1.. = synced.saturating_sub(writer.end()) {
         content.set_directory_numbers(data_dir::renumber(&files, new).map_err(unusable(dir))?);
         notes.push(format!(
             "the write-ahead log has lost {lost} bytes that were on disk: the site fetches them from the others, \

@@ -23,6 +23,8 @@ pub struct Found {
     pub lacks_snapshot: bool,
     /// True if the WAL ends with an incomplete write. Other sites may have the frames that were lost.
     pub is_torn: bool,
+    /// True if valid records follow that write. A [`WalWriter`](super::WalWriter) discards them.
+    pub has_later_records: bool,
     /// Messages for the operator.
     pub notes: Vec<String>,
 }
@@ -88,6 +90,7 @@ pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenE
         tail,
         lacks_snapshot,
         is_torn: false,
+        has_later_records: false,
         notes: Vec::new(),
     };
 
@@ -168,6 +171,7 @@ impl Found {
         self.tail.synced = synced.max(base);
         // Nothing after an incomplete write is known to have been synced.
         self.is_torn = !rest.is_empty();
+        self.has_later_records = super::rest(&rest) == Rest::Corrupt;
         if self.is_torn {
             let length = rest.len();
             self.notes.push(format!(

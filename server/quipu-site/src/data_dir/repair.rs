@@ -60,13 +60,14 @@ pub struct Lost {
 }
 
 /// Copies the valid data of a corrupt directory into an empty one, and calls `progress` with each file's name. `name`
-/// overrides the stored name of the site.
+/// overrides the stored name of the site. The WAL should reach at least the position `synced`.
 ///
 /// A member of a cluster gets what is missing from the other sites. With `alone`, the site continues without
 /// them: it writes as this new incarnation, and creates a new cluster.
 pub fn repair<F: Files>(
     from: &F,
     to: &F,
+    synced: u64,
     name: Option<&str>,
     alone: Option<ReplicaId>,
     mut progress: impl FnMut(&str),
@@ -83,7 +84,9 @@ pub fn repair<F: Files>(
         .ok_or_else(|| OpenError::Missing("site".to_owned()))?;
 
     let found = Manifest::from_files(from).map_err(failed)?;
-    let expected = Manifest::read(from).unwrap_or_default();
+    let mut expected = Manifest::read(from).unwrap_or_default();
+    let lacks_manifest = expected == Manifest::default();
+    expected.synced = expected.synced.max(synced);
     let mut repair = Repair {
         from,
         to,
@@ -92,7 +95,7 @@ pub fn repair<F: Files>(
         report: Repaired::default(),
         doubt: Doubt::default(),
     };
-    repair.report.lacks_manifest = expected == Manifest::default();
+    repair.report.lacks_manifest = lacks_manifest;
     repair
         .report
         .lost

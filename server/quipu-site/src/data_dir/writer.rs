@@ -5,7 +5,7 @@ use std::io;
 use quipu_store::Rope;
 
 use super::manifest::file_name;
-use super::{File, Files, append_rope, distance};
+use super::{File, Files, OpenError, append_rope, distance};
 
 /// The state of the WAL after recovery, from which its [`WalWriter`] continues.
 #[derive(Clone, Debug, Default)]
@@ -18,6 +18,18 @@ pub struct Tail {
     pub synced: u64,
     /// The records after that position.
     pub unsynced: Rope,
+}
+
+impl Tail {
+    /// Fails if the valid records end before a position up to which the WAL was once synced.
+    pub fn check_reaches(&self, synced: u64) -> Result<(), OpenError> {
+        let end = self.synced + self.unsynced.len() as u64;
+        match self.segments.last() {
+            _ if end >= synced => Ok(()),
+            Some(base) => Err(OpenError::Corrupt(file_name("log", *base), end - base)),
+            None => Err(OpenError::Missing(file_name("log", end))),
+        }
+    }
 }
 
 /// Writes the WAL of one directory.
@@ -86,6 +98,11 @@ impl<F: Files> WalWriter<F> {
     /// The positions at which the files of the WAL begin, ascending.
     pub fn segments(&self) -> &[u64] {
         &self.tail.segments
+    }
+
+    /// The open file of the newest segment, with its name. There is none while a new one must begin.
+    pub fn open_segment(&self) -> Option<(&F::File, String)> {
+        Some((self.file.as_ref()?, file_name("log", self.base())))
     }
 
     /// The position after the last record.

@@ -3,13 +3,15 @@
 //! `membership.rs` dials the members and chooses the format, `expiry.rs` removes expired keys, `values.rs` requests the
 //! values of patches that could not be applied, `edits.rs` folds the edits of strings, and `retention.rs` trims the WAL.
 //! `lost_stock.rs` counts the units of stocks that nobody can sell, and `reclaim.rs` takes them over.
-//! `standings.rs` expels the sites that were forgotten long ago. `restore.rs` decides when a restored site has caught up.
+//! `standings.rs` expels the sites that were forgotten long ago. `restore.rs` decides when a restored site has caught up, and
+//! `join.rs` when a new member accepts writes.
 //!
 //! A parameter `others` lists the other members. A site's clock is *unverified* after a start or a long pause, while
 //! the site waits for the time of a peer.
 
 mod edits;
 pub(crate) mod expiry;
+mod join;
 mod lost_stock;
 mod membership;
 mod reclaim;
@@ -24,6 +26,8 @@ use quipu_store::Version;
 use crate::replica::Cx;
 use crate::replication::{Peer, Peers};
 use crate::shared_log::SharedLog;
+pub(crate) use join::Join;
+pub use join::JoinPending;
 pub use lost_stock::LostStock;
 pub(crate) use lost_stock::StockCensus;
 pub(crate) use membership::Membership;

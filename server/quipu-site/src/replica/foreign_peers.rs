@@ -5,6 +5,9 @@
 //! own cluster has more servers than there are such peers. One stray server thus stops itself, but not a healthy majority.
 //!
 //! A peer counts until it answers otherwise, so a partition does not let an outnumbered site decide again.
+//!
+//! A site without peers can have lost its data while no member could reach it. It is outnumbered if more servers of other
+//! clusters dial it than its own cluster has. A single one can be a stray server that lists it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,11 +16,16 @@ use quipu_store::Store;
 use super::members;
 use crate::protocol::Hello;
 
+/// The maximum number of remembered callers.
+const MAX_CALLERS: usize = 64;
+
 /// The servers of other clusters that have answered this site since its start.
 #[derive(Default)]
 pub(crate) struct ForeignPeers {
     /// The number of the cluster and the name of the site at each address.
     by_address: BTreeMap<String, (u64, String)>,
+    /// The addresses of such servers that have dialled this site, if it has no peers.
+    callers: BTreeSet<String>,
     is_outnumbered: bool,
 }
 
@@ -33,9 +41,18 @@ impl ForeignPeers {
         }
     }
 
+    /// Records the hello of an authenticated server that has dialled this site, which has no peers.
+    pub(crate) fn on_call(&mut self, theirs: &Hello, store: &Store) {
+        let is_foreign = ![0, members::cluster(store)].contains(&theirs.cluster);
+        if is_foreign && self.callers.len() < MAX_CALLERS {
+            self.callers.insert(theirs.address.clone());
+        }
+    }
+
     /// Records a new link. Its other end has joined this cluster, and is no longer dialled.
     pub(crate) fn on_link(&mut self, theirs: &Hello) {
         self.by_address.remove(&theirs.address);
+        self.callers.remove(&theirs.address);
     }
 
     /// Decides whether the site is outnumbered. `peers` are the addresses in its settings.
@@ -43,7 +60,15 @@ impl ForeignPeers {
         let listed = peers.iter().filter_map(|peer| self.by_address.get(peer));
         // One server can be listed under several addresses.
         let foreign = listed.collect::<BTreeSet<_>>().len();
-        self.is_outnumbered = foreign > 0 && foreign >= self.count_own_servers(store);
+        let own = || self.count_own_servers(store);
+        self.is_outnumbered = foreign > 0 && foreign >= own()
+            || !self.callers.is_empty() && self.callers.len() > own();
+    }
+
+    /// Returns the addresses of the callers, if they outnumber this site.
+    pub(crate) fn callers(&self) -> impl Iterator<Item = &str> {
+        let callers = self.callers.iter().map(String::as_str);
+        callers.filter(|_| self.is_outnumbered)
     }
 
     pub(crate) const fn is_outnumbered(&self) -> bool {

@@ -15,6 +15,9 @@ use crate::settings::{ON_SHARED_LOG, Settings};
 /// The beginning of the field for a witness. Its name follows, and the value is its address.
 const WITNESS: &[u8] = b"\0witness:";
 
+/// The beginning of the field that a new member has until another one has recorded its join. Its name follows.
+const JOINING: &[u8] = b"\0joining:";
+
 /// The field of the reserved key with the time at which a restore has made the cluster.
 pub(crate) const RESTORED_AT: &[u8] = b"\0restored at";
 
@@ -157,6 +160,7 @@ pub(crate) fn leave(store: &mut Store, number: u64) {
 pub(crate) fn remove(store: &mut Store, name: &str) {
     take_homes_of(store, name);
     store.remove_reserved(name.as_bytes());
+    end_join(store, NodeName::new(name));
     legacy::remove_forgotten_early(store, name);
     configured_modes::forget(store, name);
     store.record_removal(NodeName::new(name));
@@ -197,7 +201,30 @@ pub(crate) fn record_replacement(store: &mut Store) {
     }
 }
 
-/// Makes this site a member with this address.
+/// Makes this site a member with this address. A new member is [joining](is_joining), unless a shared log records it.
 pub(crate) fn set_address(store: &mut Store, address: &str) {
-    store.write_reserved(store.id().node.as_str().as_bytes(), address.as_bytes());
+    let me = store.id().node;
+    if is_joining(store) && !address.starts_with(ON_SHARED_LOG) {
+        store.write_reserved(&joining_field(me), b"1");
+    }
+    store.write_reserved(me.as_str().as_bytes(), address.as_bytes());
+}
+
+/// Returns true if there are other members, and it may be that none of them knows this site as one.
+pub(crate) fn is_joining(store: &Store) -> bool {
+    let me = store.id().node;
+    let has = |field: &[u8]| store.reserved_field(field).is_some();
+    (!has(me.as_str().as_bytes()) || has(&joining_field(me))) && !others(store).is_empty()
+}
+
+/// Records that a site is no longer [joining](is_joining).
+pub(crate) fn end_join(store: &mut Store, name: NodeName) {
+    let field = joining_field(name);
+    if store.reserved_field(&field).is_some() {
+        store.remove_reserved(&field);
+    }
+}
+
+fn joining_field(name: NodeName) -> Vec<u8> {
+    [JOINING, name.as_str().as_bytes()].concat()
 }

@@ -52,10 +52,14 @@ impl Site {
         self.replica.count_foreign_peers(&self.store);
     }
 
-    /// Returns the listed peers that have answered as servers of another cluster.
+    /// Returns the listed peers that have answered as servers of another cluster. Without listed peers, returns those
+    /// that dial this site and outnumber it.
     pub fn foreign_peers(&self) -> impl Iterator<Item = &str> {
         let listed = self.replica.settings().peers.iter().map(String::as_str);
-        listed.filter(|address| self.replica.foreign_peers.contains(address))
+        let foreign = &self.replica.foreign_peers;
+        listed
+            .filter(|address| foreign.contains(address))
+            .chain(foreign.callers())
     }
 
     /// Returns true if the site decides nothing, because its cluster has no more servers than it has
@@ -76,6 +80,10 @@ impl Site {
     /// The reason for which the sites cannot be linked.
     pub fn link(&mut self, theirs: &Hello) -> Result<bool, Reason> {
         theirs.check_release(self.name())?;
+        if self.replica.settings().cluster.is_some() {
+            self.replica.foreign_peers.on_call(theirs, &self.store);
+            self.replica.count_foreign_peers(&self.store);
+        }
 
         let name = NodeName::new(&theirs.site);
         let is_same = self

@@ -33,7 +33,7 @@ use crate::election::{self, Election};
 use crate::home::Homes;
 use crate::home::readiness::Sources;
 use crate::maintenance::{
-    self, Membership, Standings, ValueRequests, WalRetention, expiry, restore,
+    self, Join, JoinPending, Membership, Standings, ValueRequests, WalRetention, expiry, restore,
 };
 use crate::protocol::{Effect, EngineReply, Input, Now, Reading, WalOffset, WallTime};
 use crate::replica::{CausalBuffer, Cx, Replica, legacy, members};
@@ -71,6 +71,7 @@ pub struct Site {
     pub(crate) election: Election,
     bootstrap: Bootstrap,
     membership: Membership,
+    join: Join,
     standings: Standings,
     missing_values: ValueRequests,
     retention: WalRetention,
@@ -98,6 +99,11 @@ impl Opened {
     /// Returns false if the site has not received the data of a cluster yet.
     pub fn has_cluster(&self) -> bool {
         members::cluster(&self.store) != 0
+    }
+
+    /// Returns true if the site's cluster has another member.
+    pub fn has_other_members(&self) -> bool {
+        !members::others(&self.store).is_empty()
     }
 
     /// Sets the directory ids that [`identify`](crate::data_dir::identify) has returned.
@@ -190,6 +196,7 @@ impl Site {
             election: Election::new(log),
             bootstrap,
             membership: Membership::default(),
+            join: Join::default(),
             standings: Standings::default(),
             syncs: Syncs::default(),
             missing_values: ValueRequests::default(),
@@ -213,6 +220,7 @@ impl Site {
             out,
         };
 
+        let may_be_joining = matches!(input, Input::Tick) || self.join.pending().is_some();
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         match input {
             Input::Tick if cx.replica.is_witness() => self.tick_witness(io),
@@ -250,8 +258,11 @@ impl Site {
             Input::Writable(name, room) => self.fill_link(name, room, io),
         }
 
-        io.cx(&mut self.store, &mut self.replica)
-            .remove_continued_sums();
+        let cx = &mut io.cx(&mut self.store, &mut self.replica);
+        if may_be_joining {
+            self.join.update(&mut self.peers, &mut self.syncs, cx);
+        }
+        cx.remove_continued_sums();
         self.election.checkpoint(
             self.snapshots.begun(),
             &mut io.cx(&mut self.store, &mut self.replica),
@@ -396,6 +407,13 @@ impl Site {
         members::addresses(&self.store)
     }
 
+    /// Returns the other members that have announced their stop, and are not known to have started since.
+    pub fn stopped_members(&self) -> Vec<NodeName> {
+        let mut others = members::others(&self.store);
+        others.retain(|name| self.store.standing(*name) == Some(Standing::Stopped));
+        others
+    }
+
     /// Returns the members, the witnesses and this server, with their addresses.
     pub fn servers(&self) -> BTreeMap<String, String> {
         let mut servers = self.members();
@@ -478,6 +496,12 @@ impl Site {
     #[inline]
     pub fn is_loading(&self) -> bool {
         self.replica.is_loading()
+    }
+
+    /// Returns the reason why the site is not yet a member that accepts writes. The runtime must run none meanwhile.
+    #[inline]
+    pub const fn pending_join(&self) -> Option<JoinPending> {
+        self.join.pending()
     }
 
     /// Returns true while the site is new, and waits for other new sites to create a cluster with them.

@@ -12,6 +12,7 @@ use crate::acl::{DEFAULT, Denial, User, stored_users};
 use crate::client::session::Session;
 use crate::logging::Level;
 use crate::server::Server;
+use crate::settings::comparison::{NoUsers, present_user_lines};
 
 /// Maximum number of bits of a generated password.
 const MAX_BITS: usize = 4096;
@@ -187,8 +188,11 @@ pub(super) fn dryrun(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Re
 
 /// Replaces the users of all sites by those of the file.
 pub(super) fn load(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
-    let path = server.global.config.acl_file.clone().ok_or(NO_FILE)?;
-    server.load_acl_file(range, &path).map_err(|error| {
+    let lines = present_user_lines(server).map_err(|error| match error {
+        NoUsers::Unconfigured => NO_FILE.to_owned(),
+        NoUsers::Invalid => format!("ERR {error}"),
+    })?;
+    server.load_users(range, &lines).map_err(|error| {
         format!("ERR {error}WARNING: ACL errors detected, no change to the previously active ACL rules was performed")
     })?;
 
@@ -197,17 +201,14 @@ pub(super) fn load(server: &mut Server, session: &mut Session, range: u16, _: &[
     OK
 }
 
-pub(super) fn save(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
+pub(super) fn save(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
     let path = server.global.config.acl_file.clone().ok_or(NO_FILE)?;
-    if let Err(error) = server.save_acl_file(range, &path) {
+    if let Err(error) = server.save_acl_file(&path) {
         server.global.logger.log(
             Level::Warning,
             format!("cannot write `{}`: {error}", path.display()),
         );
         return Err("ERR There was an error trying to save the ACLs. Please check the server logs for more information".into());
     }
-
-    let (shard, global) = server.shard_mut(range)?;
-    session.record_write(shard, global);
     OK
 }

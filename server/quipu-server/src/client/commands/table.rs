@@ -229,7 +229,7 @@ const SERVER: &[(Spec, Run)] = &[
     (Spec::new("acl|list", 2, OPERATOR | CONTROL).doc("", "Lists all rules"), OnServer(acl::list)),
     (Spec::new("acl|load", 2, OPERATOR | CONTROL).routing(All).doc("", "Reads the ACL file"), InRange(acl::load)),
     (Spec::new("acl|log", -2, OPERATOR | CONTROL).doc("[count|RESET]", "Lists recent denials"), OnServer(acl::log)),
-    (Spec::new("acl|save", 2, OPERATOR | CONTROL).doc("", "Writes the ACL file"), InRange(acl::save)),
+    (Spec::new("acl|save", 2, OPERATOR | CONTROL).doc("", "Writes the ACL file"), OnServer(acl::save)),
     (Spec::new("acl|setuser", -3, OPERATOR | CONTROL).routing(All).secrets_after(|args| !args.is_empty()).doc("user [rule]...", "Adds or changes a user"), InRange(acl::setuser)),
     (Spec::new("acl|users", 2, OPERATOR | CONTROL).doc("", "Lists the users"), OnServer(acl::users)),
     (Spec::new("acl|whoami", 2, CONTROL).doc("", "Names this client's user"), OnServer(acl::whoami)),

@@ -53,11 +53,7 @@ fn user_lines(server: &Server) -> &str {
 fn compare_with(server: &Server, site: &Site) -> Option<Drift> {
     let config = &server.global.config;
     let catalog = server.acl.catalog();
-    let source = match &config.acl_file {
-        Some(path) => UserSource::file(catalog, path),
-        None => UserSource::lines(catalog, config, user_lines(server)),
-    };
-    let Ok(source) = source else {
+    let Ok(source) = UserSource::read(catalog, config, user_lines(server)) else {
         // The error can quote a password.
         let (problem, cure) = match config.acl_file {
             Some(_) => (
@@ -94,12 +90,11 @@ fn compare_with(server: &Server, site: &Site) -> Option<Drift> {
         source.name,
         differing.join(", ")
     );
-    let follow = match (lockout, &config.acl_file) {
-        (Some(lockout), _) => format!("The file cannot be applied, because it has {lockout}."),
-        (None, Some(_)) => {
+    let follow = match lockout {
+        Some(lockout) => format!("The file cannot be applied, because it has {lockout}."),
+        None => {
             "To give all sites the users of this file, send ACL LOAD to this server.".to_owned()
         }
-        (None, None) => "To follow the lines, change the users with ACL SETUSER.".to_owned(),
     };
     // Deployments make the file read-only for the server.
     let cure = format!(

@@ -486,6 +486,15 @@ impl WalThread {
                 Err(RecvTimeoutError::Disconnected) => break,
             };
 
+            // Without work, the thread must not retry: the directory of a range that has moved away stays gone.
+            if first.is_none()
+                && self.unsynced() == 0
+                && let Err(error) = self.check_file()
+            {
+                self.report(error);
+                continue;
+            }
+
             // All waiting records are written with one write and one sync.
             let mut waiting = Vec::new();
             let mut jobs = 0;
@@ -518,7 +527,10 @@ impl WalThread {
     fn write_and_sync(&mut self, is_requested: bool) {
         self.end_sync(self.unsynced() >= MAX_UNSYNCED);
         self.prepare_next_file();
-        self.retry(|worker| worker.state.with_writer(WalWriter::write));
+        self.retry(|worker| {
+            worker.check_file()?;
+            worker.state.with_writer(WalWriter::write)
+        });
         self.state.publish_segments();
 
         let unsynced = self.unsynced();
@@ -548,6 +560,20 @@ impl WalThread {
         if self.fsync != Fsync::Always || self.unsynced() == 0 {
             self.confirm();
         }
+    }
+
+    /// Fails if the data directory no longer has the file that is being written.
+    fn check_file(&self) -> io::Result<()> {
+        let writer = lock(&self.state.writer);
+        let segment = writer.open_segment();
+        segment.map_or(Ok(()), |(file, name)| file.check_in_place(&name))
+    }
+
+    /// Publishes an error, so that the server refuses writes.
+    fn report(&self, error: io::Error) {
+        lock(&self.state.status).errors += 1;
+        self.state.set_error(Some(error));
+        self.state.progress.send_modify(|_| {});
     }
 
     /// Starts one background sync when the current segment becomes full. The sync that ends the segment, which clients
@@ -590,6 +616,7 @@ impl WalThread {
         if let Some(sync) = self.state.with_writer(WalWriter::begin_sync) {
             // The main thread may write meanwhile.
             let synced = sync.run();
+            self.retry(|worker| worker.check_file());
             self.record_sync(synced);
         }
         self.state.with_writer(WalWriter::write)
@@ -640,9 +667,7 @@ impl WalThread {
     )]
     fn retry(&mut self, mut operation: impl FnMut(&mut Self) -> io::Result<()>) {
         while let Err(error) = operation(self) {
-            lock(&self.state.status).errors += 1;
-            self.state.set_error(Some(error));
-            self.state.progress.send_modify(|_| {});
+            self.report(error);
             self.state.gauge.refresh(self.written());
             std::thread::sleep(delay(RETRY_DELAY));
         }
