@@ -52,9 +52,7 @@ pub(super) struct Interpreter {
     programs: BTreeMap<Hash, Compiled>,
     /// The names `KEYS` and `ARGV`.
     names: [Value; 2],
-    /// The string `redis`, the `redis` table for scripts, and the `redis` table for libraries that are
-    /// loading.
-    redis: [Value; 3],
+    redis: library::Api,
     /// The library to which the interpreter belongs. `None` if it is for scripts.
     library: Option<LibraryState>,
 }
@@ -235,11 +233,7 @@ impl Interpreter {
         self.machine.keep(functions.clone().into());
         self.machine.keep_state();
 
-        let registry = Registry::open(
-            self.machine.globals().clone(),
-            self.redis.clone(),
-            functions.clone(),
-        );
+        let registry = Registry::open(self.redis.clone(), functions.clone());
         self.library = Some(LibraryState {
             key,
             launcher,

@@ -1,6 +1,6 @@
 //! The tables `redis` and `os` that scripts see.
 
-use quipu_lua::{Call, Error, Machine, Native, Value};
+use quipu_lua::{Call, Error, Machine, Native, Table, Value};
 
 use super::context::REPL_ALL;
 use super::replies::text_field;
@@ -8,6 +8,36 @@ use crate::script::state::hash;
 
 pub(super) const NOT_LOADING: &str =
     "ERR redis.register_function can only be called on FUNCTION LOAD command";
+
+/// The global names of the table `redis`. Scripts for Valkey use the second.
+const API_NAMES: [&str; 2] = ["redis", "server"];
+
+/// The table `redis` in its two forms.
+#[derive(Clone)]
+pub(super) struct Api {
+    globals: Table,
+    names: [Value; 2],
+    for_scripts: Table,
+    for_libraries: Table,
+}
+
+impl Api {
+    /// Makes the table for scripts and functions the global one.
+    pub(super) fn show_to_scripts(&self) {
+        self.show(&self.for_scripts);
+    }
+
+    /// Makes the table for a library that is loading the global one.
+    pub(super) fn show_to_library(&self) {
+        self.show(&self.for_libraries);
+    }
+
+    fn show(&self, table: &Table) {
+        for name in &self.names {
+            self.globals.set(name, Value::Table(table.clone()));
+        }
+    }
+}
 
 /// The cost of hashing one byte, expressed as the number of bytes that could be copied in the same time.
 const HASH_COST: usize = 8;
@@ -97,10 +127,8 @@ static UNKNOWN_GLOBAL: Native = Native::new("__index", |call| {
     )))
 });
 
-/// Adds `redis` and `os` to the global variables, and prevents changes of all tables that scripts share.
-/// Returns the string `redis`, the `redis` table for scripts, and the `redis` table for libraries that are
-/// loading.
-pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
+/// Adds `redis`, `server` and `os` to the global variables, and prevents changes of all tables that scripts share.
+pub(super) fn install(machine: &mut Machine) -> Api {
     let globals = machine.globals();
     let factory = machine.factory();
 
@@ -146,8 +174,13 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
     );
     for_libraries.set_meta(Some(meta.clone()));
 
-    let name = machine.name("redis");
-    globals.set(&name, Value::Table(redis.clone()));
+    let api = Api {
+        globals: globals.clone(),
+        names: API_NAMES.map(|name| machine.name(name)),
+        for_scripts: redis.clone(),
+        for_libraries: for_libraries.clone(),
+    };
+    api.show_to_scripts();
     let os = factory.table(0, 1);
     os.set(&machine.name(CLOCK.name), Value::Native(&CLOCK));
     globals.set(&machine.name("os"), Value::Table(os));
@@ -156,12 +189,12 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
     let own = [&meta, globals, machine.string_metatable(), &for_libraries];
     own.into_iter()
         .chain(libraries.iter().filter_map(Value::table))
-        .for_each(quipu_lua::Table::set_readonly);
+        .for_each(Table::set_readonly);
 
     // Only one of the two is a global variable at a time.
-    machine.keep(Value::Table(redis.clone()));
-    machine.keep(Value::Table(for_libraries.clone()));
-    [name, Value::Table(redis), Value::Table(for_libraries)]
+    machine.keep(Value::Table(redis));
+    machine.keep(Value::Table(for_libraries));
+    api
 }
 
 /// Returns a Lua error in the form that `redis.call` raises: a table whose field `err` is `text`, which begins with

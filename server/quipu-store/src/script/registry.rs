@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quipu_lua::{Call, Error, Table, Value};
 
 use super::functions::{INVALID_NAME, is_name};
-use super::library::{NOT_LOADING, coded_error};
+use super::library::{Api, NOT_LOADING, coded_error};
 use crate::script::state::{LibraryFunction, bit_of};
 
 /// Maximum number of bytes of the names and descriptions of a library's functions.
@@ -15,9 +15,7 @@ const REGISTER: &str = "redis.register_function";
 
 /// The functions that a library has registered.
 pub(super) struct Registry {
-    globals: Table,
-    /// The string `redis`, and the `redis` table that functions see once the library is loaded.
-    redis: [Value; 2],
+    redis: Api,
     /// The functions by name. The table is read-only once the library has reached its end.
     callbacks: Table,
     pub(super) functions: Vec<LibraryFunction>,
@@ -28,17 +26,11 @@ pub(super) struct Registry {
 }
 
 impl Registry {
-    /// Starts loading a library, whose functions go into `callbacks`. The array holds the string `redis`, the
-    /// table for scripts, and the table for libraries that are loading.
-    pub(super) fn open(
-        globals: Table,
-        [name, redis, for_libraries]: [Value; 3],
-        callbacks: Table,
-    ) -> Self {
-        globals.set(&name, for_libraries);
+    /// Starts loading a library, whose functions go into `callbacks`.
+    pub(super) fn open(redis: Api, callbacks: Table) -> Self {
+        redis.show_to_library();
         Self {
-            globals,
-            redis: [name, redis],
+            redis,
             callbacks,
             functions: Vec::new(),
             names: BTreeSet::new(),
@@ -48,8 +40,7 @@ impl Registry {
 
     /// Finishes loading the library. From now on its functions see the same `redis` table as scripts do.
     pub(super) fn close(&self) {
-        let [name, redis] = self.redis.clone();
-        self.globals.set(&name, redis);
+        self.redis.show_to_scripts();
         self.callbacks.set_readonly();
     }
 

@@ -297,3 +297,26 @@ fn a_library_registers_its_functions_in_linear_time() {
     assert_eq!(call(&mut paris, &["FUNCTION", "LOAD", code]), bulk("many"));
     assert_eq!(call(&mut paris, &["FCALL", "f7", "0"]), Reply::Integer(1));
 }
+
+#[test]
+fn server_is_a_second_name_of_redis() {
+    let mut paris = store("paris");
+    let code = "#!lua name=likes\n\
+                server.register_function('like', function(keys) return server.call('INCR', keys[1]) end)";
+    assert_eq!(call(&mut paris, &["FUNCTION", "LOAD", code]), bulk("likes"));
+    assert_eq!(
+        call(&mut paris, &["FCALL", "like", "1", "k"]),
+        Reply::Integer(1)
+    );
+    assert_eq!(
+        call(&mut paris, &["EVAL", "return server == redis", "0"]),
+        Reply::Integer(1)
+    );
+
+    let too_early = "#!lua name=early\nserver.call('INCR', 'k')";
+    assert!(matches!(
+        call(&mut paris, &["FUNCTION", "LOAD", too_early]),
+        Reply::Error(_)
+    ));
+    assert_eq!(call(&mut paris, &["GET", "k"]), bulk("1"));
+}
