@@ -140,7 +140,7 @@ fn trim<'a>(
     })
 }
 
-/// Translates `XNACK`. The entries stay pending for a consumer without a name, as they do after `RESTORE`.
+/// Translates `XNACK`. The entries stay pending for a placeholder without a name, as they do after `RESTORE`.
 pub(super) fn xnack<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     let [name, mode, args @ ..] = call.rest else {
         return None;

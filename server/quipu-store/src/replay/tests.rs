@@ -181,7 +181,8 @@ const COMMANDS: &str = "\
     XTRIM ids DELREF MAXLEN 3 | XPENDING ids acked | 1 1-2 1-2 c 1
     XTRIM ids MAXLEN = 0 LIMIT 5 ACKED | XRANGE ids - + | 1-1 a 1 1-2 a 2 1-4 a 4
     XADD ids DELREF MINID 1-2 5-1 a 5 | XPENDING ids acked | 1 1-2 1-2 c 1
-    XNACK ids acked SILENT IDS 1 1-1 | XPENDING ids acked - + 1 | 1-1  1000000 0";
+    XNACK ids acked SILENT IDS 1 1-1 | XPENDING ids acked - + 1 | 1-1  1000000 0
+    XNACK ids acked FAIL IDS 1 1-1 | XPENDING ids acked | 2 1-1 1-2 c 1";
 
 #[test]
 fn commands_of_newer_servers_have_their_effect() {

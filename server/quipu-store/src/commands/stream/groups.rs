@@ -456,6 +456,7 @@ fn summarize(group: &Group, out: &mut dyn Output) -> Result {
     let counts = group
         .pending
         .counts()
+        .filter(|(consumer, _)| !(consumer.is_empty() && group.has_placeholder()))
         .map(|(consumer, count)| (consumer, count.to_string()));
     reply(out, (len, first, last, counts.collect::<Vec<_>>()))
 }

@@ -42,7 +42,7 @@ pub(crate) fn xinfo_groups(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
             out,
             &[
                 ("name", &group.name),
-                ("consumers", &group.consumers().len()),
+                ("consumers", &group.listed_consumers().len()),
             ],
         );
         write_fields(out, &[("pending", &group.pending.len())]);
@@ -59,8 +59,8 @@ pub(crate) fn xinfo_consumers(store: &mut Store, args: Args<'_>, out: &mut dyn O
         .group(args[1])
         .ok_or_else(|| no_such_group(args[0], args[1]))?;
 
-    out.array(group.consumers().len());
-    for (name, active) in group.consumers() {
+    out.array(group.listed_consumers().len());
+    for (name, active) in group.listed_consumers() {
         let inactive = store.now().saturating_sub(active);
         let idle = inactive.min(store.now().saturating_sub(group.attempt_of(name)));
         let pending = group.pending.count_of(name);
@@ -140,8 +140,8 @@ fn describe_all(stream: &Stream, max: usize, out: &mut dyn Output) {
         );
 
         out.bulk(b"consumers");
-        out.array(group.consumers().len());
-        for (name, active) in group.consumers() {
+        out.array(group.listed_consumers().len());
+        for (name, active) in group.listed_consumers() {
             let seen = active.max(group.attempt_of(name));
             let own = group.pending.of(name, Id::MIN).take(max);
             let own: Vec<_> = own.map(|one| (one.id, one.time, one.count)).collect();
@@ -167,7 +167,7 @@ fn describe_all(stream: &Stream, max: usize, out: &mut dyn Output) {
 
 /// Writes a group's fields `last-delivered-id`, `entries-read` and `lag`.
 fn write_progress(stream: &Stream, group: &Group, out: &mut dyn Output) {
-    let [read, lag] = stream.read_and_lag(group);
+    let (read, lag) = stream.read_and_lag(group);
     write_fields(
         out,
         &[

@@ -159,6 +159,17 @@ impl Group {
             .map(move |(name, consumer)| (&name[..], latest(&consumer.named)))
     }
 
+    /// Returns the [consumers](Self::consumers) that clients see.
+    pub(crate) fn listed_consumers(&self) -> impl ExactSizeIterator<Item = (&[u8], u64)> {
+        self.consumers().skip(self.has_placeholder().into())
+    }
+
+    /// Returns true if the first consumer only holds the imported entries that Redis's `XNACK` has released. It has no
+    /// name, and was never active.
+    pub(crate) fn has_placeholder(&self) -> bool {
+        matches!(self.consumers().next(), Some(([], 0)))
+    }
+
     /// Records that a consumer tries to read or claim entries.
     pub(crate) fn record_attempt(&self, consumer: &[u8], now: u64) {
         if let Some(consumer) = self.consumers.get(consumer) {
@@ -516,22 +527,26 @@ impl Stream {
         read
     }
 
-    /// Returns a group's `entries-read` and `lag` for `XINFO`, each `None` if it is unknown.
-    pub(crate) fn read_and_lag(&self, group: &Group) -> [Option<u64>; 2] {
+    /// Returns a group's `entries-read` and `lag` for `XINFO`, each `None` if it is unknown. As in Redis 7.4, the lag is
+    /// negative after an `ENTRIESREAD` above the number of added entries.
+    pub(crate) fn read_and_lag(&self, group: &Group) -> (Option<u64>, Option<i64>) {
         if !self.late.is_empty() {
             // Late entries make ids useless for telling which entries were read.
             let lag = self.lag(group) as u64;
-            return [Some(self.added.saturating_sub(lag)), Some(lag)];
+            return (Some(self.added.saturating_sub(lag)), lag.try_into().ok());
         }
         if self.added == 0 {
-            return [group.read, Some(0)];
+            return (group.read, Some(0));
         }
 
         let read = match group.read {
             Some(read) if !self.has_gap_after(group.last) => Some(read),
             _ => self.count_until(group.last),
         };
-        [group.read, read.map(|read| self.added.saturating_sub(read))]
+        (
+            group.read,
+            read.and_then(|read| self.added.checked_signed_diff(read)),
+        )
     }
 }
 

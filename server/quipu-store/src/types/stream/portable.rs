@@ -146,11 +146,11 @@ impl<'a> PortableStream<'a> {
             let consumers = &group.consumers;
             // An entry that its consumer has released has no owner. It stays pending, so that
             // others can claim it.
-            let name = |at: Option<usize>| at.map_or(&[][..], |at| &consumers[at].0);
-            let pending = group
-                .pending
-                .iter()
-                .map(|one| (name(one.consumer), one.time, id(one.id), one.count));
+            let pending = group.pending.iter().map(|one| {
+                let owner = one.consumer.map(|at| (&consumers[at].0[..], one.time));
+                let (name, time) = owner.unwrap_or_default();
+                (name, time, id(one.id), one.count)
+            });
             PortableGroup {
                 name: &group.name,
                 birth,

@@ -463,3 +463,15 @@ fn a_group_begins_with_what_arrived_after_its_id() {
         );
     }
 }
+
+#[test]
+fn the_lag_is_negative_after_too_many_entries_read() {
+    let mut paris = store("paris", 1);
+    say(&mut paris, "XADD x * a 1");
+    say(&mut paris, "XGROUP CREATE x g 0 ENTRIESREAD 7");
+    let group = parts(parts(say(&mut paris, "XINFO GROUPS x")).swap_remove(0));
+    assert_eq!(
+        [&group[9], &group[11]],
+        [&Reply::Integer(7), &Reply::Integer(-6)]
+    );
+}
