@@ -8,6 +8,9 @@ pub const HEAD: usize = 8;
 /// The budget of the search for a valid record, as a multiple of the number of bytes searched.
 const HASH_BUDGET: usize = 64;
 
+/// The length from which that search looks at the bytes after a record before it verifies the checksum.
+const LONG_RECORD: usize = 64 << 10;
+
 /// The kind of bytes that follow the last valid record of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rest {
@@ -58,6 +61,13 @@ pub fn rest(bytes: &[u8]) -> Rest {
         let Some((record, sum)) = candidate(&bytes[at..]) else {
             continue;
         };
+        // In a large torn frame, many offsets look like a long record. Hardly any of those is followed by another one.
+        let after = &bytes[at + HEAD + record.len()..];
+        let may_follow = parse_header(after).is_none_or(|(length, _)| length <= after.len());
+        if record.len() > LONG_RECORD && !may_follow {
+            continue;
+        }
+
         if crc32fast::hash(record) == sum {
             return Rest::Corrupt;
         }
@@ -120,6 +130,15 @@ mod tests {
             (records(&[0; 64]), rest(&[0; 64])),
             ((vec![], 0), Rest::Incomplete)
         );
+    }
+
+    #[test]
+    fn a_valid_record_is_found_after_a_large_corrupt_one() {
+        // Each of these pieces begins like a record of 128 kB.
+        let piece = [&[0, 0, 2, 0][..], &[b'x'; 996]].concat();
+        let mut bytes = [record(&piece.repeat(1000)), record(&vec![b'y'; 100_000])].concat();
+        bytes[HEAD] ^= 1;
+        assert_eq!(rest(&bytes), Rest::Corrupt);
     }
 
     #[test]
