@@ -125,7 +125,7 @@ fn expire(store: &mut Store, key: &[u8], field: &[u8], until: u64, written: Opti
     stays
 }
 
-/// Writes the expiry `until` as it is, even if it has passed. `written` is as in [`expire`].
+/// Writes the expiry `until`, even if it has passed. `written` is as in [`expire`].
 fn set_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64, written: Option<u64>) {
     let Some(scalar) = store
         .keys
@@ -138,6 +138,9 @@ fn set_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64, written: 
     let timed = TimedField::of(&scalar);
     let passed = timed.passed(store.now);
     let rank = written.or_else(|| timed.expiries.rank_to_inherit(passed, || timed.has_write()));
+    // An expiry hides only earlier writes, and the clock of their author can be ahead.
+    let after = |dot| timed.written_at(dot).max(store.history.time(dot)) + 1;
+    let until = timed.values().map(after).fold(until, u64::max);
     let expiry = timed
         .expiries
         .new_expiry(store.now, passed, until, rank, timed.kept(passed));

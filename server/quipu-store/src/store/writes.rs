@@ -5,6 +5,8 @@
 //! An expiry that has passed stays stored for a while, and hides the values that were written before it: see
 //! [`crate::types::expiries`]. A counter keeps one *sum* of increments for each incarnation: see [`super::sums`].
 
+use std::cell::Cell;
+
 use quipu_rdb::Value;
 use serde_bytes::Bytes;
 
@@ -216,6 +218,7 @@ impl Store {
                 let passed = self.last_passed_expiry_of(content);
                 let rank = self.expiry_rank(content, passed, is_of_write);
                 let kept = content.expiries_to_keep(passed, &self.history);
+                let until = self.after_writes(content, until);
                 content
                     .expiries()
                     .new_expiry(self.now, passed, until, rank, kept)
@@ -237,6 +240,23 @@ impl Store {
         if is_detached && since.is_ranked() {
             self.purges.record_detached(self.last_number());
         }
+    }
+
+    /// Returns `until`, or the first time after the newest write of some content if that is later. An expiry hides only
+    /// earlier writes, and the clock of their author can be ahead.
+    fn after_writes(&self, content: Content<'_>, until: u64) -> u64 {
+        let expiries = content.expiries();
+        if until > expiries.latest(&self.history) {
+            return until;
+        }
+
+        let written = expiries.write_times(&self.history);
+        let end = Cell::new(until);
+        content.has(&|dot| {
+            end.update(|end| end.max(written.at(dot) + 1));
+            false
+        });
+        end.get()
     }
 
     /// Returns the *rank* of a new expiry: the time of the write to which it belongs, so that both win or lose together

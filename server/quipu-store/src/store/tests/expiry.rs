@@ -58,7 +58,7 @@ fn all_sites_remove_the_same_values_whatever_times_they_have_forgotten() {
 #[test]
 fn a_value_expires_although_an_earlier_one_was_written_by_a_clock_that_was_ahead() {
     let mut paris = store("paris", 1);
-    say_at(&mut paris, HOUR, "SADD s ahead");
+    say_at(&mut paris, HOUR, "SADD other ahead");
     say_at(&mut paris, 10_000, "SADD s old; EXPIRE s 3");
     _ = paris.take_frames().count();
     expire_alone(&mut paris, 20_000);

@@ -1,6 +1,7 @@
 //! Random executions of three sites. Equal versions mean equal content, and counters match their history.
 
 mod bits;
+mod clocks;
 mod databases;
 mod edits;
 mod events;
