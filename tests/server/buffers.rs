@@ -179,9 +179,6 @@ fn short_commands_with_large_changes_wait_for_the_disk() {
     for input in [
         copies.clone(),
         format!("CLIENT REPLY OFF\r\n{copies}CLIENT REPLY ON\r\n"),
-        format!("MULTI\r\n{copies}EXEC\r\n"),
-        "EVAL \"for i = 1, 150 do redis.call('COPY', 'big', 'copy', 'REPLACE') end\" 0\r\n"
-            .to_owned(),
     ] {
         let (site, mut client) = site_with_a_large_value("--maxmemory 20mb");
 
@@ -194,6 +191,25 @@ fn short_commands_with_large_changes_wait_for_the_disk() {
             peak_memory_mb(&site),
             &input[..16]
         );
+    }
+}
+
+/// Their changes stay in memory until they end, and are copied once when the frame is sealed.
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "slow: large data"]
+fn the_changes_of_a_transaction_or_script_count_towards_its_memory() {
+    let copies = "COPY big copy REPLACE\r\n".repeat(600);
+    let script = "for i = 1, 600 do redis.call('COPY', 'big', 'copy', 'REPLACE') end";
+    for (input, error) in [
+        (format!("MULTI\r\n{copies}EXEC\r\n"), "-OOM"),
+        (format!("EVAL \"{script}\" 0\r\n"), "writes too much"),
+    ] {
+        let (site, mut client) = site_with_a_large_value("--maxmemory 20mb");
+        client.send(input.as_bytes());
+        while !client.reply().contains(error) {}
+        let peak = peak_memory_mb(&site);
+        assert!(peak < 450, "{peak} MB before {error}");
     }
 }
 

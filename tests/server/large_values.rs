@@ -1,4 +1,5 @@
-//! Memory use for large values: a process holds at most two copies while it writes, replicates, saves or recovers one.
+//! Large values: a process holds at most two copies while it writes, replicates, saves or recovers one. A crash leaves
+//! no part of a large write.
 
 use quipu_testkit::{Client, Proxy, Site, wait_for};
 
@@ -197,4 +198,81 @@ fn a_shared_value_counts_once_as_used_memory_and_can_be_changed() {
     assert_eq!(client.reply(), "+OK");
     let used = site.info("used_memory") >> 20;
     assert!((SIZE..SIZE + 5).contains(&used), "{used} MB");
+}
+
+/// Kills a site, cuts the last bytes off its WAL as a crash in the last write does, and starts it again.
+fn tear_last_write(site: &mut Site) {
+    site.kill();
+    let wal = site.open_newest("log-");
+    wal.set_len(wal.metadata().unwrap().len() - 1).unwrap();
+    site.restart();
+}
+
+/// Returns the commands that put 20 MB into the hash `rows`.
+fn row_writes() -> Vec<String> {
+    let value = "x".repeat(4000);
+    (0..5000)
+        .map(|row| format!("HSET rows {row} {value}"))
+        .collect()
+}
+
+/// The options of a site that has not promised that its last write is on disk.
+const UNSYNCED: &str = "--fsync no --failover no --consistency decisions";
+
+#[test]
+#[ignore = "slow: large data"]
+fn a_crash_leaves_no_part_of_a_transaction() {
+    let mut site = Site::start("paris", UNSYNCED);
+    let mut client = site.client();
+    client.expect(&[("MULTI", "+OK"), ("DECRBY from 100", "+QUEUED")]);
+    client.pipeline(&row_writes());
+    client.expect(&[("INCRBY to 100", "+QUEUED")]);
+    assert!(client.call("EXEC").starts_with("*[:-100"));
+
+    tear_last_write(&mut site);
+    site.client().expect(&[("DBSIZE", ":0")]);
+}
+
+#[test]
+#[ignore = "slow: large data"]
+fn a_crash_leaves_no_part_of_a_script() {
+    let mut site = Site::start("paris", UNSYNCED);
+    let script =
+        "for row = 1, 5000 do redis.call('HSET', 'rows', row, ('x'):rep(4000)) end return 1";
+    site.client()
+        .expect(&[(&format!("EVAL \"{script}\" 0"), ":1")]);
+
+    tear_last_write(&mut site);
+    site.client().expect(&[("DBSIZE", ":0")]);
+}
+
+#[test]
+#[ignore = "slow: large data"]
+fn a_crash_leaves_no_part_of_a_rename() {
+    let mut site = Site::start("paris", UNSYNCED);
+    let mut client = site.client();
+    client.pipeline(&row_writes());
+    client.expect(&[("HSET live old 1", ":1"), ("RENAME rows live", "+OK")]);
+
+    tear_last_write(&mut site);
+    site.client()
+        .expect(&[("HLEN live", ":1"), ("HLEN rows", ":5000")]);
+}
+
+#[test]
+#[ignore = "slow: large data"]
+fn another_site_never_shows_a_part_of_a_transaction() {
+    let paris = Site::start("paris", UNSYNCED);
+    let tokyo = Site::start(
+        "tokyo",
+        &format!("{UNSYNCED} --peer 127.0.0.1:{}", paris.port),
+    );
+    tokyo.until_member();
+    let mut client = paris.client();
+    client.expect(&[("MULTI", "+OK")]);
+    client.pipeline(&row_writes());
+    client.send(b"EXEC\r\n");
+
+    let first = tokyo.client().until("HLEN rows", |reply| reply != ":0");
+    assert_eq!(first, ":5000");
 }

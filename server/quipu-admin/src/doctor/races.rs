@@ -252,8 +252,8 @@ const fn explain(kind: RaceKind) -> &'static str {
              and remove it in one transaction, on a key that is not local."
         }
         RaceKind::Swap => {
-            "Two sites replaced a string, and GETSET or SET GET missed the other value. A value was handed \
-             out twice, or not at all."
+            "GETSET or SET GET missed a value that another site wrote meanwhile, so no client got that value. \
+             On a local key, two clients can also get the same value."
         }
         RaceKind::Revive => {
             "One site deleted a value, and a write at another that relied on it has stayed. After SET XX, a \

@@ -389,6 +389,7 @@ mod tests {
             range: None,
             gauges: Gauges {
                 clock: || Duration::ZERO,
+                cpu_time: || Duration::ZERO,
                 allocated: None,
             },
         }

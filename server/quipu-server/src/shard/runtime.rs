@@ -61,15 +61,6 @@ impl Shard {
         self.apply_actions(global);
     }
 
-    /// Writes the complete frames of a running transaction or script to disk, if its pending changes are too large.
-    #[inline]
-    pub(crate) fn spill(&mut self, global: &mut Global) {
-        if self.host.must_spill(global.config.max_memory) {
-            self.host.spill(now().monotonic);
-            self.apply_actions(global);
-        }
-    }
-
     /// Calls the host, sends the notifications that the call has made due, and then carries out its actions.
     pub(crate) fn drive<T>(
         &mut self,

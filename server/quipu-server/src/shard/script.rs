@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use quipu_store::{ErrorReply, Gauges, Output, Script};
+use rustix::time::{ClockId, clock_gettime};
 
 use crate::clock;
 use crate::config::Config;
@@ -45,11 +46,15 @@ impl From<KillError> for ErrorReply {
     }
 }
 
-/// Returns the clock and the measure of allocated memory with which the limits of scripts are checked.
+/// Returns the clocks and the measure of allocated memory with which the limits of scripts are checked.
 pub(crate) fn gauges(config: &Config) -> Gauges {
     static BEGIN: OnceLock<Instant> = OnceLock::new();
     Gauges {
         clock: || BEGIN.get_or_init(clock::instant).elapsed(),
+        cpu_time: || {
+            let time = clock_gettime(ClockId::ThreadCPUTime);
+            Duration::try_from(time).unwrap_or_default()
+        },
         allocated: config.allocated,
     }
 }

@@ -212,11 +212,11 @@ impl Context<'_> {
         placement
     }
 
-    /// Returns the keys that the queued commands read and remove content from.
+    /// Returns the keys that the queued commands read, and then overwrite or remove content from.
     fn popped_keys(&self, site: &Site) -> impl Iterator<Item = &[u8]> {
         let queue = self.queue.unwrap_or_default();
         let mut popped = PoppedKeys::default();
-        if queue.iter().any(|(command, _)| command.may_remove()) {
+        if queue.iter().any(|(command, _)| command.may_replace()) {
             for (command, args) in queue {
                 // A flush of several ranges has no common home.
                 if command.routing == Routing::ByKey || !self.has_several_ranges {

@@ -2,6 +2,7 @@
 //!
 //! A *recorded* reply is the bytes of a `Recording`, which the asking site plays to its client.
 
+use std::collections::BTreeMap;
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,14 +43,17 @@ const RAN_TOO_LARGE: &str =
 const NOT_RUN: &str =
     "ERR the command has not run, because the reply of its transaction is too large for the home";
 
+/// The reply to a transaction that was undone.
+const STOPPED_TRANSACTION: &str = "EXECABORT Transaction discarded because a script in it has exceeded its time or \
+    memory, and was stopped";
+
 /// Bytes that each queued command may reply with beyond the limit, so that short replies always arrive.
 const MIN_REPLY: usize = 256;
 
 /// Maximum size of the reply to one task, in bytes. The last string may exceed it.
 const MAX_REPLY: usize = 256 << 20;
 
-/// The memory that a forwarded transaction may allocate beyond its arguments, in bytes. Its changes cannot spill to
-/// disk.
+/// The memory that a forwarded transaction may allocate beyond its arguments, in bytes.
 const MAX_GROWTH: u64 = 256 << 20;
 
 /// The error for a script that calls a command which the [`Guard`] hides.
@@ -92,6 +96,26 @@ pub(crate) struct TaskScope<'a> {
     pub(crate) out: &'a mut Vec<Effect>,
 }
 
+impl TaskScope<'_> {
+    fn reborrow(&mut self) -> TaskScope<'_> {
+        TaskScope {
+            store: self.store,
+            source: self.source.as_deref_mut(),
+            replica: self.replica,
+            peers: self.peers,
+            out: self.out,
+        }
+    }
+}
+
+/// A script that has reached a limit in a draft, after it has written.
+struct StoppedScript {
+    /// Its position among the commands of the task.
+    index: usize,
+    /// Its recorded error.
+    reply: Vec<u8>,
+}
+
 impl Executor {
     /// Returns the runtime's monotonic clock, or `None` without a [`Guard`].
     pub(super) fn clock(&self) -> Option<Duration> {
@@ -101,12 +125,47 @@ impl Executor {
     /// Runs a task, and returns the recorded reply: one reply for each command of a pipeline, or an array for a
     /// transaction. The array is null if a watched key has changed. A transaction that is a batch of an outbox ends
     /// early, with null or an error, if its `QUIPU.FROM` replies so. A decision with a known id gets its first reply.
+    ///
+    /// In a draft, a script that is stopped leaves no writes. Its transaction fails as a whole. Its pipeline is undone,
+    /// and runs again without it.
     pub(crate) fn run(
         &self,
         task: &Task,
         readiness: &Readiness,
         mut scope: TaskScope<'_>,
     ) -> Vec<u8> {
+        let is_script = |args: &Vec<_>| CommandSpec::find(args).is_some_and(CommandSpec::is_script);
+        if scope.source.is_some() && task.commands.iter().any(is_script) {
+            // The changes of earlier tasks must not be undone.
+            scope.store.take_frames().for_each(drop);
+        }
+
+        let effects = scope.out.len();
+        let mut stopped = BTreeMap::new();
+        loop {
+            let script = match self.attempt(task, &stopped, readiness, scope.reborrow()) {
+                Ok(reply) => return reply,
+                Err(script) => script,
+            };
+            if let Some(source) = &mut scope.source {
+                draft::discard_unsealed(scope.store, source);
+            }
+            scope.out.truncate(effects);
+            if task.watched.is_some() {
+                return error(STOPPED_TRANSACTION);
+            }
+            stopped.insert(script.index, script.reply);
+        }
+    }
+
+    /// Runs a task once. `stopped` has the replies of the scripts that it skips, by their positions.
+    fn attempt(
+        &self,
+        task: &Task,
+        stopped: &BTreeMap<usize, Vec<u8>>,
+        readiness: &Readiness,
+        mut scope: TaskScope<'_>,
+    ) -> Result<Vec<u8>, StoppedScript> {
         let store = &mut *scope.store;
         draft::measure_copies(
             store,
@@ -121,10 +180,10 @@ impl Executor {
             if watched.iter().any(|(name, digest)| {
                 !is_digest(digest) || quipu_store::digest(store, name) != *digest
             }) {
-                return record(Recording::null_array);
+                return Ok(record(Recording::null_array));
             }
             if let Err(error) = check_transaction(task, readiness, store, scope.replica) {
-                return record(|reply| reply.error(error.as_str()));
+                return Ok(record(|reply| reply.error(error.as_str())));
             }
             reply.array(task.commands.len());
         }
@@ -141,6 +200,7 @@ impl Executor {
             has_hit_limit: false,
             is_in_script: false,
             has_written: false,
+            must_undo: false,
             ceiling: None,
             reads: task.asks_for_reads().then(ReadList::default),
             readiness,
@@ -157,23 +217,31 @@ impl Executor {
                 reads.write(&mut reply);
                 continue;
             }
+            if let Some(error) = stopped.get(&index) {
+                reply.0.extend_from_slice(error);
+                continue;
+            }
 
             let args = arg_slices(args);
             let begin = reply.0.len();
             client.execute_within_limit(&args, &mut reply);
             let own = &reply.0[begin..];
+            if client.must_undo {
+                let reply = own.to_vec();
+                return Err(StoppedScript { index, reply });
+            }
             if has_id {
                 if !once::may_continue(client.scope.store) {
-                    return once::end(client.scope.store, own.to_vec());
+                    return Ok(once::end(client.scope.store, own.to_vec()));
                 }
             } else if task.watched.is_some() && begins_batch(&args) {
                 if !matches!(decode(own)[..], [Reply::Status(_)]) {
                     // The transaction ends with this error, or with null as after `WATCH`.
-                    return if is_null(own) {
+                    return Ok(if is_null(own) {
                         record(Recording::null_array)
                     } else {
                         own.to_vec()
-                    };
+                    });
                 }
                 batch = BatchErrors::begin(client.scope.store, &args);
             } else if let Some(batch) = &mut batch
@@ -191,7 +259,7 @@ impl Executor {
                 announce_watched(client.scope.store, name);
             }
         }
-        once::end(client.scope.store, reply.0)
+        Ok(once::end(client.scope.store, reply.0))
     }
 }
 
@@ -339,6 +407,7 @@ fn undo_command(args: &[&[u8]], mut taken: Vec<Vec<u8>>) -> Option<Vec<Vec<u8>>>
 }
 
 /// The stand-in for a task's client: it has the session state with which the task's commands and scripts run.
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 struct TaskCaller<'a> {
     task: &'a Task,
     /// The selected database. A transaction can change it.
@@ -351,6 +420,8 @@ struct TaskCaller<'a> {
     is_in_script: bool,
     /// True once a command that writes has run.
     has_written: bool,
+    /// True once a script was stopped in a draft, after it had written.
+    must_undo: bool,
     /// The allocated bytes beyond which commands that need more memory fail, not counting a draft's copies. The first
     /// such command sets it.
     ceiling: Option<i128>,
@@ -422,7 +493,12 @@ impl TaskCaller<'_> {
                     reads.begin_script(&command.keys_of(args));
                 }
                 match Script::begin(self.scope.store, command, &args[1..]) {
-                    Ok(mut script) => script.run_at_once(self, out),
+                    Ok(mut script) => {
+                        script.run_at_once(self, out);
+                        self.must_undo = script.is_stopped()
+                            && script.has_written()
+                            && self.scope.source.is_some();
+                    }
                     Err(error) => out.error(error.as_str()),
                 }
             }

@@ -3,7 +3,6 @@
 //! A short command can make a large change, as `BITOP` and `COPY` do. It stays in memory until it is on disk.
 
 use super::{Action, Disk, Host, HostContext};
-use crate::protocol::{MonotonicTime, WalOffset};
 
 /// The size of uncommitted changes, in bytes, from which writes wait for the next commit.
 const MAX_UNCOMMITTED: usize = 2 << 20;
@@ -33,28 +32,6 @@ impl<D: Disk, C> Host<D, C> {
             self.resume_reading_at = end;
             self.site.syncs.request_here(end);
         }
-    }
-
-    /// Returns true if the changes of a running transaction or script are so large that it must [spill](Self::spill).
-    #[inline]
-    pub fn must_spill(&self, max_memory: u64) -> bool {
-        let size = self.sealed_bytes + self.site.pending_bytes();
-        size as u64 > max_unsynced(max_memory) && !self.wal.has_error()
-    }
-
-    /// Moves the complete frames of a running transaction or script to the disk, and leaves the open one. A
-    /// transaction cannot yield, so this blocks until they are synced.
-    #[cold]
-    pub fn spill(&mut self, now: MonotonicTime) {
-        for frame in self.site.store.pending_frames.take_sealed() {
-            self.wal.append(frame, now);
-        }
-
-        self.sealed_bytes = 0;
-        self.wal.write(true);
-        self.wal.sync_blocking();
-        self.wal.free_frames(WalOffset::ZERO);
-        self.actions.push_back(Action::Progress);
     }
 
     #[inline]

@@ -71,8 +71,6 @@ pub struct Host<D, C> {
     /// The published messages that wait, each with the end of the WAL after its request.
     publications: VecDeque<(WalOffset, Effect)>,
     last_commit: MonotonicTime,
-    /// The size of the frames that [`Host::record_write`] has appended since the latest commit or spill.
-    sealed_bytes: usize,
     /// True while writes must wait for a commit or for the disk.
     is_backlogged: bool,
     /// The position up to which the WAL must be synced before the site reads on in the shared log.
@@ -136,7 +134,6 @@ impl<D: Disk, C> Host<D, C> {
             held: Vec::new(),
             publications: VecDeque::new(),
             last_commit: MonotonicTime::ZERO,
-            sealed_bytes: 0,
             is_backlogged: false,
             resume_reading_at: WalOffset::ZERO,
             behind_mark: BehindMark::Inherited,
@@ -186,7 +183,6 @@ impl<D: Disk, C> Host<D, C> {
 
         let end = self.wal.end();
         self.last_commit = cx.now.monotonic;
-        self.sealed_bytes = 0;
         self.site.commit(&mut self.wal, cx.now);
         if self.site.needs_poll() {
             self.run_step(Input::Poll, cx);

@@ -92,9 +92,8 @@ impl<D: Disk, C> Host<D, C> {
     pub fn record_write(&mut self, dependency: &mut Dependency) {
         self.is_backlogged |= self.has_large_commit();
 
-        // A full frame, or one of an earlier time, is sealed already. The position must lie after those.
+        // A frame of an earlier time is sealed already. The position must lie after those.
         for frame in self.site.store.pending_frames.take_sealed() {
-            self.sealed_bytes += frame.bytes.len();
             self.wal.append(frame, self.last_commit);
             self.site.replica.record_own_frames(self.wal.end());
             self.actions.push_back(Action::Progress);

@@ -17,9 +17,8 @@ const MAX_REWRITTEN: usize = 100;
 /// Time between two requests of a read replica for the same strings, in milliseconds.
 const ASK_EVERY: u64 = 1000;
 
-/// Folds the causally stable edits into their strings, and rewrites the strings on which sites may differ. Once edits
-/// take too much memory, it waits only for the linked sites. Does nothing while the site is loading or its clock is
-/// unverified. `others` includes the sites that are joining over links.
+/// Folds the causally stable edits into their strings, and rewrites the strings on which sites may differ. Does nothing
+/// while the site is loading or its clock is unverified. `others` includes the sites that are joining over links.
 pub(super) fn fold(
     others: &[NodeName],
     peers: &Peers,
@@ -40,7 +39,13 @@ pub(super) fn fold(
     };
     let preceding = shared_log.map(SharedLog::preceding_joins);
 
-    let conflicts = fold_edits(cx.store, others, &members, &present, preceding.as_ref());
+    let conflicts = fold_edits(
+        cx.store,
+        others,
+        Some(&members),
+        &present,
+        preceding.as_ref(),
+    );
     for (key, _) in conflicts.into_iter().take(MAX_REWRITTEN) {
         rewrite_string(cx.store, &key);
     }
@@ -56,7 +61,7 @@ pub(super) fn fold_read_only(members: &[NodeName], asked: &mut MonotonicTime, cx
         version: cx.store.version(),
         time: cx.store.now().saturating_sub(MAX_CLOCK_SKEW),
     };
-    let conflicts = fold_edits(cx.store, members, &CommonProgress::default(), &old, None);
+    let conflicts = fold_edits(cx.store, members, None, &old, None);
 
     if cx.now.monotonic.since(*asked) >= ASK_EVERY {
         *asked = cx.now.monotonic;

@@ -83,6 +83,11 @@ impl CommandSpec {
             return out.error(error.as_str());
         }
 
+        if self.writes
+            && let Err(error) = store.pending_frames.check_room(0)
+        {
+            return out.error(error.as_str());
+        }
         if store.keys.has_contested_ids() && self.writes {
             self.correct_taken_keys(store, args);
         }

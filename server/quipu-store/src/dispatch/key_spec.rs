@@ -26,7 +26,7 @@ pub const NAMES: [&str; 10] = [
 
 const READ_ONLY: Access = 1;
 const READ_WRITE: Access = 1 << 1;
-const OVERWRITE: Access = 1 << 2;
+pub(super) const OVERWRITE: Access = 1 << 2;
 const REMOVE: Access = 1 << 3;
 pub(super) const UPDATE: Access = 1 << 5;
 const INSERT: Access = 1 << 6;

@@ -10,7 +10,7 @@ use crate::commands::string::conditions::Comparison;
 use crate::commands::zset::geo;
 use crate::database::Database;
 use crate::number::parse_integer;
-use crate::protocol::{Args, Unit, is};
+use crate::protocol::{Args, Result, Unit, is};
 use crate::script::state::ScriptSource;
 use crate::store::Store;
 
@@ -91,11 +91,16 @@ pub(super) fn has_acked<const FROM: usize>(_: &Store, _: Database, args: Args<'_
 
 /// Returns true for `HSETEX` with `FNX`.
 pub(super) fn has_fnx(_: &Store, _: Database, args: Args<'_>) -> bool {
+    has_field_condition(args, "fnx")
+}
+
+/// Returns true for `HSETEX` with a condition, `FNX` or `FXX`.
+fn has_field_condition(args: Args<'_>, condition: &str) -> bool {
     let mut rest = args.get(1..).unwrap_or_default();
     loop {
         rest = match rest {
             [] => return false,
-            [option, ..] if is(option, "fnx") => return true,
+            [option, ..] if is(option, condition) => return true,
             // Fields and values can be spelled like an option, and more options can follow them.
             [option, count, list @ ..] if is(option, "fields") => parse_integer(count)
                 .and_then(|count| usize::try_from(count).ok())
@@ -109,6 +114,35 @@ pub(super) fn has_fnx(_: &Store, _: Database, args: Args<'_>) -> bool {
 /// Narrows the access of `BITFIELD`: without `SET` and `INCRBY`, it only reads.
 pub(super) fn bitfield_access(args: Args<'_>) -> Option<Access> {
     (!has_option(args, 1, "set") && !has_option(args, 1, "incrby")).then_some(READS)
+}
+
+/// Fails if there is no room for the edit of the first key.
+pub(super) fn check_edit(store: &Store, args: Args<'_>) -> Result {
+    args.first().map_or(Ok(()), |key| store.check_edit(key))
+}
+
+/// Fails if there is no room for the edits of a `BITFIELD` that writes.
+pub(super) fn check_bitfield(store: &Store, args: Args<'_>) -> Result {
+    match bitfield_access(args) {
+        Some(_) => Ok(()),
+        None => check_edit(store, args),
+    }
+}
+
+/// Fails if there is no room for the update of `SET XX`.
+pub(super) fn check_set(store: &Store, args: Args<'_>) -> Result {
+    match args {
+        [key, ..] if has_option(args, 2, "xx") => store.check_update(key),
+        _ => Ok(()),
+    }
+}
+
+/// Fails if there is no room for the updates of `HSETEX FXX`.
+pub(super) fn check_hsetex(store: &Store, args: Args<'_>) -> Result {
+    match args {
+        [key, ..] if has_field_condition(args, "fxx") => store.check_update(key),
+        _ => Ok(()),
+    }
 }
 
 /// Returns true for the forms of `QUIPU.STOCK` and `QUIPU.WINDOW` that change nothing.

@@ -63,7 +63,7 @@ pub struct CommandSpec {
     /// The minimum number of arguments with which a call can run at the home. Shorter calls skip the `home`
     /// predicate.
     home_from: u8,
-    /// Fails if the mode of a key forbids a call.
+    /// Fails if the mode of a key forbids a call, for good or at a limit.
     pub(super) restriction: Option<Restriction>,
     /// Returns true if a call removes content at a given time, although its key specifications do not say so.
     pub(super) removes: Option<fn(u64, Args<'_>) -> bool>,
@@ -303,7 +303,7 @@ impl CommandSpec {
         }
     }
 
-    /// Marks a command that some consistency modes forbid. The error of `check` must name the mode.
+    /// Marks a command that some consistency modes forbid or limit. Its function must check that too.
     pub const fn restricted(self, check: Restriction) -> Self {
         Self {
             restriction: Some(check),

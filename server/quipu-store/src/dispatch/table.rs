@@ -95,9 +95,10 @@ const SECTIONS: &[Section<'_, Handler>] = &[
 #[rustfmt::skip]
 const STRINGS: &[(Spec, Handler)] = &[
     (Spec::new("get", 2, PLAIN | QUICK).key(1, READS).doc("key", "Reads a string"), OnKeys(string::get)),
-    (Spec::new("set", -3, GROW | CONSTANT).variable_key(MODIFIES, options::set_access).home_if(string::is_decided).home_from(3).hands_out_if(options::has_get)
+    (Spec::new("set", -3, GROW | CONSTANT).variable_key(MODIFIES, options::set_access).home_if(string::is_decision).home_from(3)
+        .hands_out_if(options::has_get).restricted(options::check_set)
         .doc("key value [NX | XX | IFEQ value | IFNE value | IFDEQ digest | IFDNE digest] [GET] [EX seconds | PX ms | EXAT time | PXAT time-ms | KEEPTTL]", "Writes a string"), OnKeys(string::set)),
-    (Spec::new("getset", 3, GROW | QUICK).key(1, MODIFIES).hands_out_if(|_| true)
+    (Spec::new("getset", 3, GROW | QUICK).key(1, MODIFIES).home().hands_out_if(|_| true)
         .doc("key value", "Replaces a string and returns the old one"), OnKeys(string::getset)),
     (Spec::new("getdel", 2, WRITE | QUICK).key(1, TAKES).home().hands_out_if(|_| true).doc("key", "Reads and deletes a string"), OnKeys(string::getdel)),
     (Spec::new("delex", -2, WRITE | FAST).variable_key(DELETES, options::delex_access).home_if(|_, _, args| args.len() > 1)
@@ -112,11 +113,11 @@ const STRINGS: &[(Spec, Handler)] = &[
     (Spec::new("setnx", 3, GROW | QUICK).key(1, CREATES).home().doc("key value", "Writes a string if the key is new"), OnKeys(string::setnx)),
     (Spec::new("setex", 4, GROW | CONSTANT).key(1, REPLACES).doc("key seconds value", "Writes a string with a TTL"), OnKeys(|store, args, out| string::setex(store, args, SECONDS, "setex", out))),
     (Spec::new("psetex", 4, GROW | CONSTANT).key(1, REPLACES).doc("key ms value", "Writes a string with a TTL"), OnKeys(|store, args, out| string::setex(store, args, MILLIS, "psetex", out))),
-    (Spec::new("append", 3, GROW | QUICK).key(1, INSERTS).doc("key value", "Extends a string"), OnKeys(string::append)),
+    (Spec::new("append", 3, GROW | QUICK).key(1, INSERTS).restricted(options::check_edit).doc("key value", "Extends a string"), OnKeys(string::append)),
     (Spec::new("strlen", 2, PLAIN | QUICK).key(1, INSPECTS).doc("key", "Counts a string's bytes"), OnKeys(string::strlen)),
     (Spec::new("getrange", 4, PLAIN).key(1, READS).doc("key start end", "Reads part of a string"), OnKeys(string::getrange)),
     (Spec::new("substr", 4, PLAIN).key(1, READS).doc("key start end", "Old name of GETRANGE"), OnKeys(string::getrange)),
-    (Spec::new("setrange", 4, GROW).key(1, UPDATES).doc("key offset value", "Overwrites part of a string"), OnKeys(string::setrange)),
+    (Spec::new("setrange", 4, GROW).key(1, UPDATES).restricted(options::check_edit).doc("key offset value", "Overwrites part of a string"), OnKeys(string::setrange)),
     (Spec::new("incr", 2, GROW | QUICK).key(1, MODIFIES).keeps_data().doc("key", "Adds 1 to a counter"), OnKeys(counter::incr)),
     (Spec::new("decr", 2, GROW | QUICK).key(1, MODIFIES).keeps_data().doc("key", "Subtracts 1 from a counter"), OnKeys(counter::decr)),
     (Spec::new("incrby", 3, GROW | QUICK).key(1, MODIFIES).keeps_data().doc("key n", "Adds to a counter"), OnKeys(counter::incrby)),
@@ -132,7 +133,7 @@ const BITMAPS: &[(Spec, Handler)] = &[
     (Spec::new("bitcount", -2, PLAIN).key(1, READS).doc("key [start end [BYTE|BIT]]", "Counts the 1 bits"), OnKeys(bits::bitcount)),
     (Spec::new("bitpos", -3, PLAIN).key(1, READS).doc("key bit [start [end [BYTE|BIT]]]", "Finds the first 0 or 1"), OnKeys(bits::bitpos)),
     (Spec::new("bitop", -4, GROW).key(2, REPLACES).keys(3, -1, 1, READS).doc("AND|OR|XOR|NOT destination key...", "Combines bitmaps"), OnKeys(bits::bitop)),
-    (Spec::new("bitfield", -2, GROW).variable_key(MODIFIES, options::bitfield_access)
+    (Spec::new("bitfield", -2, GROW).variable_key(MODIFIES, options::bitfield_access).restricted(options::check_bitfield)
         .doc("key [GET type offset | SET type offset value | INCRBY type offset n | OVERFLOW WRAP|SAT|FAIL]...", "Reads and writes packed integers"), OnKeys(bits::bitfield)),
     (Spec::new("bitfield_ro", -2, PLAIN | QUICK).key(1, READS).doc("key [GET type offset]...", "Reads packed integers"), OnKeys(bits::bitfield_ro)),
 ];
@@ -204,7 +205,7 @@ const HASHES: &[(Spec, Handler)] = &[
         .doc("key FIELDS count field...", "Reads and removes fields"), OnKeys(field_expiry::hgetdel)),
     (Spec::new("hgetex", -5, WRITE | FAST).key(1, MODIFIES)
         .doc("key [EX seconds | PX ms | EXAT time | PXAT time-ms | PERSIST] FIELDS count field...", "Reads fields and sets their TTL"), OnKeys(field_expiry::hgetex)),
-    (Spec::new("hsetex", -6, GROW | FAST).key(1, UPDATES).home_if(options::has_fnx)
+    (Spec::new("hsetex", -6, GROW | FAST).key(1, UPDATES).home_if(options::has_fnx).restricted(options::check_hsetex)
         .doc("key [FNX|FXX] [EX seconds | PX ms | EXAT time | PXAT time-ms | KEEPTTL] FIELDS count (field value)...", "Writes fields with a TTL"), OnKeys(field_expiry::hsetex)),
 ];
 

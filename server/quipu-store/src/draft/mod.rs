@@ -38,8 +38,8 @@ use crate::commands::generic::{databases, sort};
 use crate::database::Database;
 use crate::dispatch::{Blocking, CommandSpec};
 pub use crate::draft::state::{
-    copied_bytes, end, enter, extend_locks, has_changes, leave, load, measure_copies, memory, new,
-    open_frames, release, trim,
+    copied_bytes, discard_unsealed, end, enter, extend_locks, has_changes, leave, load,
+    measure_copies, memory, new, open_frames, release, trim,
 };
 use crate::draft::state::{holds, load_swapped};
 use crate::execute;

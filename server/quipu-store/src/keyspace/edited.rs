@@ -11,7 +11,7 @@ use super::object::Object;
 use crate::causal::{Dot, History};
 use crate::types::{EditLog, Scalar};
 
-/// Maximum memory of all logged edits, in bytes. Beyond it, a string folds each of its edits at once.
+/// The memory of all logged edits, in bytes, beyond which further ones are refused.
 const MAX_BACKLOG: usize = 64 << 20;
 
 /// Maximum number of strings that are examined at a time.
@@ -65,11 +65,21 @@ impl Keyspace {
         self.edited.backlog > MAX_BACKLOG / 2
     }
 
+    /// Returns true if the logged edits have reached their memory limit.
+    pub(crate) const fn has_too_many_edits(&self) -> bool {
+        self.edited.backlog > MAX_BACKLOG
+    }
+
+    /// Returns true if the logged edits exceed those of another keyspace by half of their memory limit.
+    pub(crate) const fn has_far_more_edits_than(&self, other: &Self) -> bool {
+        self.edited.backlog > other.edited.backlog + MAX_BACKLOG / 2
+    }
+
     /// Folds the stable edits of the next [`MAX_EXAMINED`] strings, and returns the conflicts among these strings.
-    /// Each call continues where the previous one has stopped.
+    /// Each call continues where the previous one has stopped. `is_stable` gets the stored name and the edit.
     pub(crate) fn fold_edits(
         &mut self,
-        is_stable: &dyn Fn(Dot) -> bool,
+        is_stable: &dyn Fn(&[u8], Dot) -> bool,
         history: &History,
     ) -> Vec<EditConflict> {
         let next = self
@@ -85,8 +95,13 @@ impl Keyspace {
 
         let mut conflicts = Vec::new();
         for cell in cells {
+            let name = self
+                .at(cell)
+                .map_or_else(Vec::new, |(name, _)| name.to_vec());
             self.change_object(cell, &mut |object| {
-                object.scalar.fold_edits(is_stable, history);
+                object
+                    .scalar
+                    .fold_edits(&|dot| is_stable(&name, dot), history);
             });
             let conflict = self.conflict_at(cell);
             if let Some(is_reported) = self.edited.cells.get_mut(&cell) {
@@ -99,21 +114,6 @@ impl Keyspace {
             }
         }
         conflicts
-    }
-
-    /// Folds the known edits of the string at a cell, stable or not, if the logs take too much memory. `last` is the
-    /// edit that is being applied, which counts as known.
-    pub(super) fn limit_edits(&mut self, cell: u32, last: Dot, history: &History) {
-        if self.edited.backlog > MAX_BACKLOG {
-            // A snapshot can have edits that are not known yet, and that the frames which follow it may remove first.
-            let is_known = |dot: Dot| {
-                dot.number() <= history.known(dot.incarnation())
-                    || dot.incarnation() == last.incarnation() && dot <= last
-            };
-            self.change_object(cell, &mut |object| {
-                object.scalar.fold_edits(&is_known, history);
-            });
-        }
     }
 
     /// Changes the string under a key without a [`Change`](crate::types::Change), if it has edits.

@@ -466,9 +466,6 @@ impl Keyspace {
         self.lazy_free = lazy_free;
         self.with_ids.count(change);
 
-        if matches!(change, Change::Edit { .. }) {
-            self.limit_edits(cell, author.dot, history);
-        }
         if is_moved {
             self.moves.record(cell);
         }

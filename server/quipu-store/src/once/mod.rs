@@ -35,7 +35,7 @@ const OVERWRITES: [&str; 7] = ["set", "setex", "psetex", "mset", "hset", "hmset"
 /// A time that has passed at every site, in milliseconds. The real time could give a retry another kind.
 const PAST: u64 = 1_700_000_000_000;
 
-/// Maximum size of the arguments of a count, in bytes. Its frame cannot spill to disk, so a larger transaction runs as
+/// Maximum size of the arguments of a count, in bytes. A larger transaction runs as
 /// a decision, whose memory the home limits.
 const MAX_COUNT_BYTES: usize = 16 << 20;
 

@@ -19,7 +19,8 @@
 //! there.
 //!
 //! The number of steps does not show how long a `redis.call` takes, so a clock also pauses a script between commands.
-//! The store gets that clock as an argument. A simulation passes none, and stays deterministic.
+//! The time limits count CPU time instead, so a pause of the process ends no script. The store gets both clocks as
+//! arguments. A simulation passes none, and stays deterministic.
 //!
 //! # Differences from the interpreter of Redis
 //!
@@ -68,10 +69,13 @@ const SLICE_STEPS: u64 = 1_000_000;
 /// Maximum number of steps of a script that runs without a pause. They take less than a second.
 const MAX_STEPS_WITHOUT_PAUSE: u64 = 50 * SLICE_STEPS;
 
-/// The time limits of a script that may pause, and of a script that may not. Only scripts that call slow
+/// The CPU time limits of a script that may pause, and of a script that may not. Only scripts that call slow
 /// commands reach these limits before the step limits.
 const MAX_TIME: Duration = Duration::from_mins(1);
 const MAX_TIME_WITHOUT_PAUSE: Duration = Duration::from_secs(3);
+
+/// The most that one slice counts towards those limits. A pause of a virtual machine can look like CPU time.
+const MAX_CHARGE: Duration = Duration::from_secs(1);
 
 const OUT_OF_MEMORY: &str =
     "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'";
@@ -82,11 +86,13 @@ const TOO_LONG: &str =
 /// Maximum number of bytes that a script may use.
 const MAX_MEMORY: usize = 64 << 20;
 
-/// The host's clock and memory counter, which decide when a script pauses or is stopped.
+/// The host's clocks and memory counter, which decide when a script pauses or is stopped.
 #[derive(Clone, Copy, Debug)]
 pub struct Gauges {
     /// Returns the time since any fixed moment.
     pub clock: fn() -> Duration,
+    /// Returns the CPU time of the calling thread. It may take a system call.
+    pub cpu_time: fn() -> Duration,
     /// Returns the bytes that the process has allocated.
     pub allocated: Option<fn() -> u64>,
 }
@@ -168,6 +174,9 @@ pub struct Script {
     state: ScriptState,
     /// The time that it has run, without its pauses.
     time: Duration,
+    /// The CPU time that counts towards its limit.
+    charged: Duration,
+    is_stopped: bool,
 }
 
 impl Script {
@@ -273,6 +282,8 @@ impl Script {
             name: SmallVec::from_slice(name),
             state: ScriptState::new(flags, is_read_only),
             time: Duration::ZERO,
+            charged: Duration::ZERO,
+            is_stopped: false,
         })
     }
 
@@ -309,9 +320,13 @@ impl Script {
             return true;
         }
 
-        let clock = caller.gauges().map(|gauges| gauges.clock);
-        let now = || clock.map_or(Duration::ZERO, |clock| clock());
-        let begin = now();
+        let gauges = caller.gauges();
+        let now = || gauges.map_or(Duration::ZERO, |gauges| (gauges.clock)());
+        // Most scripts end in their first slice, which is free, so they need no system call.
+        let meter = gauges.filter(|_| steps > 0);
+        let cpu_time = || meter.map_or(Duration::ZERO, |gauges| (gauges.cpu_time)());
+
+        let (begin, used) = (now(), cpu_time());
         let progress = self.advance(caller, steps + SLICE_STEPS, begin);
         if matches!(progress, Ok(true)) {
             let types = Types {
@@ -320,12 +335,16 @@ impl Script {
             reply(self.engine.machine.results().first(), types, out);
         }
         self.time += now().saturating_sub(begin);
+        self.charged += cpu_time().saturating_sub(used).min(MAX_CHARGE);
 
         match progress {
             Ok(false) if self.is_within(MAX_STEPS, MAX_TIME) => return false,
             Ok(false) => self.stop("the script runs too long and was stopped", out),
             Ok(true) => {}
-            Err(error) => out.error(&library::uncaught_text(&error, self.name())),
+            Err(error) => {
+                self.is_stopped = error.reason().is_some();
+                out.error(&library::uncaught_text(&error, self.name()));
+            }
         }
         true
     }
@@ -340,7 +359,7 @@ impl Script {
     }
 
     fn is_within(&self, steps: u64, time: Duration) -> bool {
-        self.engine.machine.steps() < steps && self.time < time
+        self.engine.machine.steps() < steps && self.charged < time
     }
 
     /// Returns the time that the script has run, by the host's [clock](Gauges::clock).
@@ -353,6 +372,12 @@ impl Script {
         let location = self.engine.machine.location_suffix();
         out.error(&format!("ERR {reason} script: {}{location}", self.name()));
         self.engine.machine.stop();
+        self.is_stopped = true;
+    }
+
+    /// Returns true if a limit or the host has ended the script, and not an error of its own.
+    pub const fn is_stopped(&self) -> bool {
+        self.is_stopped
     }
 
     /// Returns the name of the function that runs, if it is one of a library.

@@ -12,6 +12,7 @@ use super::races::{RaceKind, record_inexact};
 use super::sums::borrowed;
 use crate::causal::{Dot, History, Version, interval};
 use crate::keyspace::EditConflict;
+use crate::mode::Mode;
 use crate::types::{Change, Scalar, Target};
 
 /// The progress that each of several sites has reached.
@@ -34,15 +35,18 @@ impl CommonProgress {
 }
 
 /// Folds the edits of some strings. `all` is the progress of all other members (`others`), and `present` is
-/// the progress of the linked members only. `present` is used once the edits take too much memory. With a shared log,
-/// sites can join unnoticed, and `preceding` has the changes that they are certain to receive before they write.
+/// the progress of the linked members only. With a shared log, sites can join unnoticed, and `preceding` has the changes
+/// that they are certain to receive before they write.
+///
+/// Once the edits take much memory, `present` suffices for strong keys, to which no absent site can write. A read
+/// replica passes no `all`. It then does so for all keys, because it cannot refuse edits.
 ///
 /// Returns the strings that may differ between sites, and whose changes all linked members have. Each comes with a
 /// site that has changed it. One member must [rewrite them](rewrite_string). Each new conflict counts as a race.
 pub fn fold_edits(
     store: &mut Store,
     others: &[NodeName],
-    all: &CommonProgress,
+    all: Option<&CommonProgress>,
     present: &CommonProgress,
     preceding: Option<&Version>,
 ) -> Vec<(Vec<u8>, NodeName)> {
@@ -56,13 +60,18 @@ pub fn fold_edits(
     let is_known_by_linked = |dot| present.has(dot, history) && is_seen_by_group(dot);
     let is_known_by_all = |dot| {
         history.stable().has(dot)
-            || !others_may_return && all.has(dot, history) && is_seen_by_group(dot)
+            || !others_may_return
+                && all.is_some_and(|all| all.has(dot, history))
+                && is_seen_by_group(dot)
     };
     let precedes_joins = |dot: Dot| {
         preceding.is_none_or(|version| dot.number() <= version.of(history.id(dot.incarnation())))
     };
-    let is_stable =
-        |dot| is_known_by_all(dot) && precedes_joins(dot) || has_many && is_known_by_linked(dot);
+    let ignores_absent = |name: &[u8]| all.is_none() || store.homes.mode_of(name) == Mode::Strong;
+    let is_stable = |name: &[u8], dot| {
+        is_known_by_all(dot) && precedes_joins(dot)
+            || has_many && is_known_by_linked(dot) && ignores_absent(name)
+    };
     let conflicts = store.keys.fold_edits(&is_stable, history);
 
     let mut to_rewrite = Vec::new();

@@ -165,7 +165,7 @@ mod tests {
                 version: store.version(),
                 time: 60_000,
             };
-            for (key, _) in fold_edits(store, &["tokyo".into()], &all, &all, None) {
+            for (key, _) in fold_edits(store, &["tokyo".into()], Some(&all), &all, None) {
                 rewrite_string(store, &key);
             }
         };

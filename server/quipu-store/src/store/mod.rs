@@ -23,6 +23,7 @@
 //! - `tombstones.rs`: removed increments that a merge of snapshots must not bring back.
 //! - `expired_sums.rs`: expired increments that a late one must not bring back.
 //! - `expiry.rs`, `eviction.rs`: the search for keys to remove. `edits.rs`: the folding of edited strings.
+//! - `unconfirmed.rs`: the limits on edits and updates that some member lacks.
 //! - `hll_folds.rs`: the search for HLLs whose additions can be folded.
 //! - `watches.rs`, `tracking.rs`: the keys whose changes clients must learn. `events.rs`: keyspace events.
 //! - `answers.rs`, `fences.rs`, `peers.rs`: results of requests, fencing tokens, and the linked sites.
@@ -75,6 +76,7 @@ mod sums;
 mod tombstones;
 mod tracking;
 pub(crate) mod transaction;
+mod unconfirmed;
 pub(crate) mod updates;
 mod watches;
 mod writes;
@@ -125,6 +127,7 @@ pub(crate) use sums::{FoldedSum, borrowed};
 use tombstones::Tombstones;
 pub use tracking::{ReadTracker, Stale, StaleKey};
 use transaction::OnceStage;
+use unconfirmed::Unconfirmed;
 use updates::Updates;
 pub use watches::Watches;
 pub(crate) use writes::Portable;
@@ -212,6 +215,7 @@ pub struct Store {
     field_sweeps: FieldSweeps,
     hll_sweep: hll_folds::HllSweep,
     updates: Updates,
+    pub(crate) unconfirmed: Unconfirmed,
     tombstones: Tombstones,
     /// The expired sums that received changes may have continued.
     expired_sums: Vec<ExpiredSum>,
@@ -302,6 +306,7 @@ impl Store {
             hll_sweep: hll_folds::HllSweep::default(),
             missing: MissingValues::default(),
             updates: Updates::default(),
+            unconfirmed: Unconfirmed::default(),
             tombstones: Tombstones::default(),
             purges: Purges::default(),
             awaited_sum: AwaitedSum::default(),

@@ -4,11 +4,21 @@ use std::collections::VecDeque;
 
 use crate::buffer::Rope;
 use crate::frame::{Frame, Header, IncrementWriter};
+use crate::protocol::{ErrorReply, Result};
 use crate::types::Change;
 
-/// The size in bytes at which the open frame is sealed and a new frame begins. Sites receive and apply a
-/// frame as a whole.
-pub(super) const MAX_FRAME_BYTES: usize = 16 << 20;
+/// The size of the open frame, in bytes, beyond which commands that write are refused.
+///
+/// Sites log and apply a frame as a whole. A command, a transaction or a script is atomic because it is never split.
+const MAX_ATOMIC_BYTES: usize = 2 << 30;
+
+/// The size in bytes at which a frame is sealed in the middle of a command, because a record of the WAL holds 4 GB. Only
+/// one command that writes over a gigabyte by itself can reach it.
+const MAX_FRAME_BYTES: usize = 3 << 30;
+
+const TOO_LARGE: ErrorReply = ErrorReply::new(
+    "ERR the changes of one command, transaction or script would exceed 2 GB: this command has not run",
+);
 
 /// Size of the buffer for changes that is kept for the next frame, in bytes.
 pub(super) const KEPT_BUFFER_BYTES: usize = 1 << 20;
@@ -60,6 +70,12 @@ impl PendingFrames {
         self.increments = IncrementWriter::default();
     }
 
+    /// Drops the changes of the open frame.
+    pub(crate) fn discard_open(&mut self) {
+        self.changes = Rope::default();
+        self.count = 0;
+    }
+
     pub(super) fn append(&mut self, change: &Change<'_>) {
         self.changes.encode(change);
         self.count += 1;
@@ -68,6 +84,15 @@ impl PendingFrames {
     /// Returns the number of changes in the open frame.
     pub(super) const fn count(&self) -> u64 {
         self.count
+    }
+
+    /// Fails if the open frame has no room for a command that adds about this many bytes.
+    #[inline]
+    pub(crate) fn check_room(&self, bytes: usize) -> Result {
+        if self.changes.len().saturating_add(bytes) > MAX_ATOMIC_BYTES {
+            return Err(TOO_LARGE);
+        }
+        Ok(())
     }
 
     /// Returns true if the open frame has reached its size limit.
@@ -96,5 +121,31 @@ impl PendingFrames {
 
     fn sealed_bytes(&self) -> usize {
         self.sealed.iter().map(|frame| frame.bytes.len()).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Reply;
+    use crate::testing::{call, frames_of, say, store};
+
+    #[test]
+    #[ignore = "slow: large data"]
+    fn a_copy_that_does_not_fit_into_the_frame_is_refused() {
+        let mut paris = store("paris", 1);
+        let value = crate::SharedBytes::new(vec![b'x'; 30 << 20]);
+        // The frame refers to the value 68 times, without a copy.
+        for _ in 0..68 {
+            call(&mut paris, &[b"SET", b"k", &value]);
+        }
+
+        let is_refused = |reply| matches!(reply, Reply::Error(error) if error.contains("2 GB"));
+        assert!(is_refused(say(&mut paris, "RENAME k other")));
+        call(&mut paris, &[b"SET", b"k", &value]);
+        assert!(is_refused(say(&mut paris, "INCR n")));
+        assert_eq!(say(&mut paris, "DBSIZE"), Reply::Integer(1));
+
+        assert_eq!(frames_of(&mut paris).len(), 1);
+        assert_eq!(say(&mut paris, "INCR n"), Reply::Integer(1));
     }
 }

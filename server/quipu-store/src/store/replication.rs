@@ -57,7 +57,7 @@ impl Store {
     }
 
     /// Adds a local change to the open frame and applies it, without notifying clients. The key's pending increments
-    /// are added first. A frame that becomes too large is sealed.
+    /// are added first.
     pub(crate) fn change_silently(&mut self, change: &Change<'_>) {
         self.before_change(change.key());
         self.replay.track_change(change, &self.keys);
@@ -192,6 +192,7 @@ impl Store {
     /// Ends the open frame and queues it for the host, unless it is empty. It first adds the deferred changes: the
     /// removal of leftovers, the retained expiries, and the pending increments.
     pub(crate) fn seal(&mut self) {
+        self.measure_unconfirmed();
         for key in std::mem::take(self.keys.leftovers_mut()) {
             self.drop_leftovers(&key);
         }

@@ -15,8 +15,7 @@ use crate::keyspace::Content;
 use crate::types::string::expiry::TimedField;
 use crate::types::{Change, Fields, Target};
 
-/// Maximum memory for the remembered updates, in bytes. Updates beyond the limit survive a concurrent
-/// removal, which is reported as a race.
+/// The memory of the remembered updates, in bytes, beyond which further ones are refused.
 const MAX_BYTES: usize = 16 << 20;
 
 /// Estimated memory of an update apart from its names, in bytes.
@@ -52,19 +51,16 @@ impl Updates {
         }
     }
 
-    /// Remembers an update in place of the previous one of its subject. Returns false if there is no room.
-    fn insert(&mut self, subject: Subject, update: Update) -> bool {
-        let growth = if self.latest.contains_key(&subject) {
-            0
-        } else {
-            size_of_entry(&subject)
-        };
-        let has_room = self.bytes + growth <= MAX_BYTES;
-        if has_room {
-            self.bytes += growth;
-            self.latest.insert(subject, update);
+    pub(super) const fn is_full(&self) -> bool {
+        self.bytes > MAX_BYTES
+    }
+
+    /// Remembers an update in place of the previous one of its subject.
+    fn insert(&mut self, subject: Subject, update: Update) {
+        let size = size_of_entry(&subject);
+        if self.latest.insert(subject, update).is_none() {
+            self.bytes += size;
         }
-        has_room
     }
 
     /// Takes the updates that a change would have removed if its author had seen them.
@@ -101,9 +97,9 @@ impl Updates {
     }
 }
 
-/// Runs `write`, which replaces an existing string or field, and remembers it as an update. If the format or the memory
-/// limit does not allow that, it records a promise instead, so that a concurrent removal is reported as a race. It does
-/// neither where writes are totally ordered.
+/// Runs `write`, which replaces an existing string or field, and remembers it as an update. If it has left no value, it
+/// records a promise instead, so that a concurrent removal is reported as a race. It does neither where writes are
+/// totally ordered. The caller has [checked](Store::check_update) the limit.
 pub(crate) fn update<T>(
     store: &mut Store,
     at: Target<'_>,
@@ -112,7 +108,8 @@ pub(crate) fn update<T>(
     // Updates need no record if writes are totally ordered, as in a draft or while a migration replays the commands
     // of a Redis.
     let is_ordered = store.history.is_alone() || store.draft.is_on() || store.replay.is_running();
-    if is_ordered {
+    // At the limit, only the updates of strong keys get here.
+    if is_ordered || store.unconfirmed.has_too_many_updates {
         return write(store);
     }
 
@@ -133,12 +130,9 @@ pub(crate) fn update<T>(
         .into_iter()
         .filter(|dot| dot.incarnation() == store.me)
         .max();
-    let update = written
-        .zip(origin)
-        .map(|(write, origin)| Update { write, origin });
-    let is_remembered = update.is_some_and(|update| store.updates.insert(subject, update));
-    if !is_remembered {
-        races::record_updated(store, at.key, at.field.map(|field| &field[..]));
+    match written.zip(origin) {
+        Some((write, origin)) => store.updates.insert(subject, Update { write, origin }),
+        None => races::record_updated(store, at.key, at.field.map(|field| &field[..])),
     }
     result
 }

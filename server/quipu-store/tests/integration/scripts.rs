@@ -322,9 +322,45 @@ impl Caller for Slow {
         let clock = || Duration::from_millis(100 * TENTHS.fetch_add(1, Ordering::Relaxed));
         Some(Gauges {
             clock,
+            cpu_time: clock,
             allocated: None,
         })
     }
+}
+
+/// A host whose machine pauses for an hour after each reading of its clock. One pause even counts as CPU time.
+struct Paused(Store);
+
+impl Caller for Paused {
+    fn store(&mut self) -> &mut Store {
+        &mut self.0
+    }
+
+    fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
+        quipu_store::run(&mut self.0, Database::STORED, command, &args[1..], out);
+    }
+
+    fn gauges(&self) -> Option<Gauges> {
+        static HOURS: AtomicU64 = AtomicU64::new(0);
+        static READINGS: AtomicU64 = AtomicU64::new(0);
+        Some(Gauges {
+            clock: || Duration::from_hours(HOURS.fetch_add(1, Ordering::Relaxed)),
+            cpu_time: || Duration::from_hours(READINGS.fetch_add(1, Ordering::Relaxed).min(1)),
+            allocated: None,
+        })
+    }
+}
+
+#[test]
+fn a_pause_of_the_machine_ends_no_script() {
+    let mut host = Paused(store());
+    let mut replies = Replies::default();
+    let command = CommandSpec::find(&[b"eval"]).unwrap();
+    let text = b"for i = 1, 99 do redis.call('incr', 'n') end return redis.call('incr', 'n')";
+    Script::begin(&mut host.0, command, &[text, b"0"])
+        .unwrap()
+        .run_at_once(&mut host, &mut replies);
+    assert_eq!(show(&replies.take()[0]), "100");
 }
 
 #[test]

@@ -87,6 +87,7 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, range: u16, _: &[
 /// Fails if a command could not be queued, the shard is unavailable, or the keys are not served here.
 fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Result {
     let queue = session.take_queue()?;
+    session.use_shard(server, range)?;
     let shard = server.shard(range)?;
     let store_commands = || {
         queue
@@ -147,8 +148,7 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
             Some(OnceKind::Refused(reason)) => return Err(ErrorReply::from(reason)),
         }
         if writes {
-            // A large transaction spills frames to the WAL. Its last changes are then in a later frame than the one
-            // that their commands have recorded.
+            // No command has recorded the id of a count, or the changes of a decision.
             let (shard, global) = server.shard_mut(range)?;
             session.record_write(shard, global);
         }
@@ -168,9 +168,8 @@ fn share_large(args: &mut [Vec<u8>]) -> Vec<(usize, SharedBytes)> {
         .collect()
 }
 
-/// Runs a transaction. No other client runs meanwhile, because one thread serves all. The changes of a large one span
-/// several frames, and spilling those to the WAL blocks the thread. Skips a batch that has run before, and stores the
-/// errors of a new one.
+/// Runs a transaction. No other client runs meanwhile, because one thread serves all. Its changes go into one frame.
+/// Skips a batch that has run before, and stores the errors of a new one.
 fn run_queue(
     server: &mut Server,
     session: &mut Session,
@@ -206,8 +205,7 @@ fn run_queue(
         };
         run_queued(server, session, call, limit)?;
 
-        let (shard, global) = server.shard_mut(range)?;
-        shard.spill(global);
+        let shard = server.shard(range)?;
         if begins_batch && !session.transaction().has_changed_key(shard.host.site()) {
             // Skip the other commands. If `QUIPU.FROM` has failed, its error is the reply. Otherwise the batch has run
             // before, and the reply is null.
@@ -322,10 +320,12 @@ fn memory_limit(server: &Server, range: u16) -> Option<u64> {
     })
 }
 
+/// Returns the memory use, with the large values that only frames hold. A transaction frees none of those until it ends.
 fn used_memory(server: &Server, range: u16) -> u64 {
-    server
+    let used = server
         .shard(range)
-        .map_or(0, |shard| shard.used_memory(&server.global))
+        .map_or(0, |shard| shard.used_memory(&server.global));
+    used + SharedBytes::memory_in_transit() as u64
 }
 
 /// Runs the command that stores the errors of a batch, and discards its reply. Does nothing if there is no such

@@ -360,7 +360,7 @@ impl Session {
     }
 
     /// Returns the shard of a range for a command. The client's replies then wait for its WAL. Sets the shard's time if
-    /// the previous command used another shard.
+    /// the previous command used another shard, except in a transaction, whose frame a new time would seal.
     #[inline]
     pub(super) fn use_shard<'a>(
         &mut self,
@@ -368,7 +368,7 @@ impl Session {
         range: u16,
     ) -> Result<(&'a mut Shard, &'a mut Global), ShardMoved> {
         let (shard, global) = server.shard_mut(range)?;
-        if self.dependencies.record_use(range) {
+        if self.dependencies.record_use(range) && !self.transaction.is_running() {
             shard.set_time(global);
         }
         Ok((shard, global))

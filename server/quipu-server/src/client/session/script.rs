@@ -121,7 +121,6 @@ impl ScriptHost for ScriptClient<'_> {
         }
 
         shard.run(global, database, command, args, out);
-        shard.spill(global);
         self.show_to_monitors(args);
     }
 

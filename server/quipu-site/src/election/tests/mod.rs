@@ -1,6 +1,7 @@
 //! Single scenarios of an elected home, such as a failover. `tests/simulation` searches their combinations.
 
 mod reads;
+mod scripts;
 mod stocks;
 
 use quipu_store::{AwaitedElection, CommandSpec, Database, Replies, Reply, play};

@@ -1,4 +1,4 @@
-//! Transactions that read a key and remove its content run at the home, for every such pair of commands.
+//! Transactions that read a key and then remove or overwrite its content run at the home, for every such pair of commands.
 
 use quipu_store::{Database, Mode, Reply, flag};
 
@@ -110,6 +110,44 @@ fn a_transaction_that_hands_out_nothing_stays_local() {
         ("DEL key; RPUSH key a; LRANGE key 0 -1", false),
         ("ZREMRANGEBYSCORE key 0 5; ZCARD key; ZADD key 9 a", false),
         ("ZREMRANGEBYSCORE key 0 5; ZRANGE key 0 -1", true),
+    ] {
+        let queue: Vec<_> = lines.split("; ").collect();
+        assert_eq!(is_forwarded(&mut connection, &queue), expected, "{lines}");
+    }
+}
+
+#[test]
+fn reading_and_then_overwriting_is_a_decision() {
+    let mut connection = connection();
+    for (lines, expected) in [
+        ("GETSET key 0", true),
+        ("SET key 0 GET", true),
+        ("SET key 0 EX 9 GET", true),
+        ("GET key; SET key 0", true),
+        ("GET key; MSET other 0 key 0", true),
+        ("INCRBY key 0; SETEX key 9 0", true),
+        ("EXISTS key; SET key 0", true),
+        ("GETRANGE key 0 3; SETRANGE key 0 0000", true),
+        ("BITFIELD key GET u8 0; BITFIELD key SET u8 0 0", true),
+        ("GETBIT key 1; SETBIT key 1 0", true),
+        ("HGETALL key; HSET key f 0", true),
+        ("HINCRBY key f 0; HSET key f 0", true),
+        ("ZSCORE key a; ZADD key 0 a", true),
+        ("ZINCRBY key 0 a; ZADD key 0 a", true),
+        ("LINDEX key 0; LSET key 0 a", true),
+        ("SMEMBERS key; SUNIONSTORE key other", true),
+        ("COPY key other; SET key 0", true),
+        ("SET key get", false),
+        ("SET key 0; GET key", false),
+        ("GET key; SET other 0", false),
+        ("GET key; INCR key", false),
+        ("GET key; GETEX key EX 9", false),
+        ("HINCRBY key count 1; HSET key last now", false),
+        ("HGET key f; HINCRBY key f 1", false),
+        ("SETBIT key 1 1; SETBIT key 2 0", false),
+        ("BITFIELD key SET u8 0 1; BITFIELD key SET u8 8 1", false),
+        ("SMEMBERS key; SADD key a", false),
+        ("PFCOUNT key; PFADD key a", false),
     ] {
         let queue: Vec<_> = lines.split("; ").collect();
         assert_eq!(is_forwarded(&mut connection, &queue), expected, "{lines}");

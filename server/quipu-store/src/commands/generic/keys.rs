@@ -213,14 +213,21 @@ pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
     reply(out, Keyspace::memory_of(key, content, samples))
 }
 
+/// The number of entries from which the size of a copy is estimated.
+const COPY_SAMPLES: usize = 64;
+
 /// Replaces the content and the expiry of `to` with those of `from`. Returns false if `from` does not exist.
 ///
 /// Like Redis, this raises the keyspace event `new` even if it replaces a key. The copy of a stock begins a new
-/// generation.
-fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
+/// generation. Fails if the content does not fit into the open frame.
+fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> Result<bool> {
     let Some(content) = store.get(from) else {
-        return false;
+        return Ok(false);
     };
+    store
+        .pending_frames
+        .check_room(content.memory(COPY_SAMPLES))?;
+
     let expiry = content.expiry();
     let part = match content.view {
         View::Counter(_)
@@ -245,7 +252,7 @@ fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
             .to_bytes()
             .map(Cow::into_owned)
         else {
-            return false;
+            return Ok(false);
         };
         store.reset_key(to);
         write_string(store, to, &value, false);
@@ -256,7 +263,7 @@ fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
         store.expire_at(to, real_expiry(expiry));
     }
     store.raise(NEW, "new", to);
-    true
+    Ok(true)
 }
 
 /// Moves the content of one key to another, and raises a keyspace event for each key. Returns false if the source
@@ -268,7 +275,7 @@ pub(crate) fn rename_key(
     [from_event, to_event]: [&'static str; 2],
 ) -> Result<bool> {
     check_stock_rename(store, from)?;
-    let exists = copy_key(store, from, to);
+    let exists = copy_key(store, from, to)?;
     if exists {
         store.clear(from);
         store.raise(GENERIC, from_event, from);
@@ -310,7 +317,7 @@ pub(crate) fn copy(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         return Err(SAME);
     }
 
-    let is_copied = (replaces || !store.has(&to)) && copy_key(store, args[0], &to);
+    let is_copied = (replaces || !store.has(&to)) && copy_key(store, args[0], &to)?;
     if is_copied {
         store.raise(GENERIC, "copy_to", &to);
     }

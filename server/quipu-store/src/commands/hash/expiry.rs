@@ -139,6 +139,9 @@ pub(crate) fn hsetex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
         list,
     } = FieldOptions::parse(store, &args[1..], true)?;
     store.part::<Fields>(key)?;
+    if must_exist == Some(true) {
+        store.check_update(key)?;
+    }
 
     let (pairs, _) = list.as_chunks::<2>();
     if must_exist.is_some_and(|wanted| {

@@ -57,7 +57,7 @@ pub(crate) fn setbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 
     redo_edits(store, args[0]);
     let before = bit_of(store, args[0], at)?;
-    let is_changed = set_bit(store, args[0], at, is_one, before);
+    let is_changed = set_bit(store, args[0], at, is_one, before)?;
     if is_one && !before.0 {
         races::record_bit_set(store, args[0], at);
     }
@@ -308,6 +308,9 @@ fn parse_fields(mut args: &[&[u8]]) -> Result<Vec<BitField>> {
 
 pub(crate) fn bitfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let fields = parse_fields(&args[1..])?;
+    if fields.iter().any(|field| field.action != FieldAction::Get) {
+        store.check_edit(args[0])?;
+    }
     redo_edits(store, args[0]);
     // Fail on a wrong type, even if there is no operation.
     string_text(store, args[0])?;

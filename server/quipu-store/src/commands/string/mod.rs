@@ -161,9 +161,9 @@ impl<'a> SetOptions<'a> {
     }
 }
 
-/// Returns true if a `SET` with these arguments is a *decided write*, a conditional one that the home runs: `SET NX`,
+/// Returns true if a `SET` with these arguments runs at the home: `SET GET`, or a *decided write*. That is `SET NX`,
 /// `SET` with a comparison, or `SET XX` of a string that a decided write has stored.
-pub(crate) fn is_decided(store: &Store, database: Database, args: Args<'_>) -> bool {
+pub(crate) fn is_decision(store: &Store, database: Database, args: Args<'_>) -> bool {
     let has = |arg| args.iter().skip(2).any(|option| is(option, arg));
     let compares = || {
         args.iter()
@@ -171,7 +171,10 @@ pub(crate) fn is_decided(store: &Store, database: Database, args: Args<'_>) -> b
             .any(|option| Comparison::parse(option).is_some())
     };
     args.len() > 2
-        && (has("nx") || compares() || has("xx") && store.is_decided(&database.name_of(args[0])))
+        && (has("nx")
+            || has("get")
+            || compares()
+            || has("xx") && store.is_decided(&database.name_of(args[0])))
 }
 
 /// Parses a time, which must be positive, and returns the expiry in milliseconds since 1970.
@@ -193,6 +196,9 @@ pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
 
     let options = SetOptions::parse(options, true)?;
     let expiry = options.expiry(store.now(), "set")?;
+    if options.if_exists {
+        store.check_update(key)?;
+    }
     let old = if options.returns_old {
         string_or_hll(store, key)?.map(Cow::into_owned)
     } else {
@@ -348,6 +354,7 @@ pub(crate) fn msetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 pub(crate) fn append(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
+    store.check_edit(args[0])?;
     redo_edits(store, args[0]);
     let length = string_text(store, args[0])?.map_or(0, |text| text.len());
     if length + args[1].len() > MAX_STRING_LEN {
@@ -365,6 +372,7 @@ pub(crate) fn append(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 
 pub(crate) fn setrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let offset: usize = unsigned(args[1], "ERR offset is out of range")?;
+    store.check_edit(args[0])?;
     redo_edits(store, args[0]);
     let length = string_text(store, args[0])?.map_or(0, |text| text.len());
     if args[2].is_empty() {

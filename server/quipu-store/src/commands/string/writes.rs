@@ -68,7 +68,7 @@ pub(crate) fn set_bit(
     at: u32,
     is_one: bool,
     (old, length): (bool, usize),
-) -> bool {
+) -> Result<bool> {
     let byte = (at / 8) as usize;
     // A read applies sums and edits after the single bits, so they would hide this one.
     let is_covered = store.get(key).is_some_and(|content| {
@@ -78,13 +78,14 @@ pub(crate) fn set_bit(
     let is_changed = old != is_one || byte >= length;
     if is_covered {
         if is_changed && merges_edits(store) {
+            store.check_edit(key)?;
             edit(store, key, Edit::Field(BitField::of_bit(at, is_one)));
         } else if is_changed {
             let string = store.string(key).ok().flatten().unwrap_or_default();
             let old_byte = string.get(byte).copied().unwrap_or(0);
             write_part(store, key, byte, &[with_bit(old_byte, at as usize, is_one)]);
         }
-        return is_changed;
+        return Ok(is_changed);
     }
 
     let digit = match is_one {
@@ -106,7 +107,7 @@ pub(crate) fn set_bit(
     if is_changed {
         store.notify(key);
     }
-    is_changed
+    Ok(is_changed)
 }
 
 /// Removes an expired string. All its bits count as written at the time of the latest bit, so setting a new

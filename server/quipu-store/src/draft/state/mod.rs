@@ -28,6 +28,7 @@ use crate::store::Store;
 use crate::store::legacy::has_baselines;
 use crate::store::locks::{locks_to_prolong, prolong};
 use crate::store::missing::{MissingValues, patched};
+use crate::store::transaction::OnceStage;
 use crate::types::Change;
 pub(crate) use flush::flush_unheld;
 use sync::CausalFrame;
@@ -145,8 +146,10 @@ pub fn enter(draft: &mut Store, source: &mut Store) {
         .take_while(|open| open.frame.last <= committed)
         .any(CausalFrame::is_bulk);
     let ends_flush = draft.draft.open_flush.is_some_and(|last| last <= committed);
-    if close_committed(draft, source) && source.draft_sync.is_intact() && !ends_bulk && !ends_flush
-    {
+    // Only the source folds edits, so a copy that is never idle would collect them without end.
+    let needs_copies = ends_bulk || ends_flush || draft.keys.has_far_more_edits_than(&source.keys);
+    draft.unconfirmed = source.unconfirmed;
+    if close_committed(draft, source) && source.draft_sync.is_intact() && !needs_copies {
         catch_up(draft, source);
     } else {
         rebuild(draft, source);
@@ -167,6 +170,13 @@ pub fn leave(draft: &mut Store, source: &mut Store) {
     if !garbage.is_empty() {
         source.keys.free_later(garbage);
     }
+}
+
+/// Undoes all changes since the draft last sealed a frame. Call it in a batch.
+pub fn discard_unsealed(draft: &mut Store, source: &mut Store) {
+    draft.pending_frames.discard_open();
+    draft.once = OnceStage::default();
+    rebuild(draft, source);
 }
 
 /// Discards a draft with its open frames, when its site stops leading.

@@ -456,6 +456,7 @@ impl Caller for Measured<'_> {
     fn gauges(&self) -> Option<Gauges> {
         Some(Gauges {
             clock: Duration::default,
+            cpu_time: Duration::default,
             allocated: Some(allocated),
         })
     }

@@ -148,7 +148,7 @@ impl Editors {
 /// Folds edits, and returns the keys whose strings may differ between sites. `rewrite_string` makes them equal.
 fn fold(store: &mut Store, progress: &CommonProgress) -> Vec<Vec<u8>> {
     let others = NAMES.map(NodeName::new);
-    fold_edits(store, &others, progress, progress, None)
+    fold_edits(store, &others, Some(progress), progress, None)
         .into_iter()
         .map(|(key, _)| key)
         .collect()
@@ -291,16 +291,112 @@ fn sites_that_fold_too_early_lose_no_increment_and_agree_in_the_end() {
     assert!(reported > 100, "{reported}");
 }
 
+/// Edits a key until that is refused, or for a hundred megabytes. Folds as a site does that has no link. Returns the
+/// frames.
+fn edit_in_partition(store: &mut Store, key: &str) -> Vec<Frame> {
+    let part = vec![b'x'; 1 << 20];
+    let mut frames = Vec::new();
+    for _ in 0..100 {
+        call(store, &[b"SETRANGE", key.as_bytes(), b"0", &part]);
+        store.set_time(store.now() + 1000);
+        let linked = CommonProgress {
+            version: store.version(),
+            time: store.now(),
+        };
+        let all = CommonProgress::default();
+        fold_edits(store, &["tokyo".into()], Some(&all), &linked, None);
+        frames.extend(frames_of(store));
+        assert!(store.get(key.as_bytes()).unwrap().scalar().size() < 70 << 20);
+    }
+    frames
+}
+
+fn is_refused(store: &mut Store, line: &str) -> bool {
+    matches!(say(store, line), Reply::Error(error) if error.starts_with("TRYAGAIN"))
+}
+
 #[test]
 #[ignore = "slow: large data"]
-fn the_logged_edits_have_a_limit() {
-    let mut paris = store("paris", 1);
-    let part = vec![b'x'; 1 << 20];
-    for _ in 0..100 {
-        call(&mut paris, &[b"SETRANGE", b"k", b"0", &part]);
-        paris.take_frames().for_each(drop);
-        assert!(paris.get(b"k").unwrap().scalar().size() < 70 << 20);
+fn edits_are_refused_at_their_limit_and_never_folded_early() {
+    let [mut paris, mut tokyo] = pair();
+    say(&mut paris, "MSET replaced old deleted old");
+    pass(&mut paris, &mut tokyo);
+    say_all(&mut tokyo, "SET replaced new; DEL deleted");
+    say_all(&mut paris, "APPEND replaced +; APPEND deleted +");
+    let edits = edit_in_partition(&mut paris, "k");
+
+    for line in [
+        "APPEND other x",
+        "SETRANGE other 0 x",
+        "BITFIELD other INCRBY u8 0 1",
+        "SETBIT deleted 0 1",
+    ] {
+        assert!(is_refused(&mut paris, line), "{line}");
     }
+    for line in ["BITFIELD k GET u8 0", "SETBIT bits 0 1", "SET plain x"] {
+        assert!(!is_refused(&mut paris, line), "{line}");
+    }
+    let append = crate::CommandSpec::find(&["append"]).unwrap();
+    assert!(append.check_mode(&paris, &["other", "x"]).is_err());
+
+    apply(&mut tokyo, &edits);
+    pass(&mut tokyo, &mut paris);
+    for store in [&mut paris, &mut tokyo] {
+        assert_eq!(say(store, "GET replaced"), bulk("new+"));
+        assert_eq!(say(store, "GET deleted"), bulk("+"));
+    }
+
+    paris.set_time(paris.now() + 1000);
+    fold_all(&mut paris);
+    frames_of(&mut paris);
+    assert_eq!(say(&mut paris, "APPEND other x"), Reply::Integer(1));
+}
+
+#[test]
+#[ignore = "slow: large data"]
+fn an_absent_site_does_not_block_the_edits_of_a_strong_key() {
+    let mut paris = store("paris", 1);
+    paris.set_home(b"", "paris", false);
+    assert_eq!(say(&mut paris, "QUIPU.CONSISTENCY k STRONG"), ok());
+    assert_eq!(edit_in_partition(&mut paris, "k").len(), 100);
+    assert!(!is_refused(&mut paris, "APPEND other x"));
+}
+
+#[test]
+#[ignore = "slow: large data"]
+fn one_edit_of_a_large_string_does_not_reach_the_limit() {
+    let mut paris = store("paris", 1);
+    call(&mut paris, &[b"SET", b"k", &vec![b'x'; 70 << 20]]);
+    for _ in 0..2 {
+        assert!(!is_refused(&mut paris, "APPEND k x"));
+        frames_of(&mut paris);
+    }
+}
+
+#[test]
+#[ignore = "slow: large data"]
+fn updates_are_refused_at_their_limit_and_never_survive_a_removal() {
+    let [mut paris, mut tokyo] = pair();
+    let keys: Vec<_> = (0..20)
+        .map(|at| format!("{at}{}", "k".repeat(1 << 20)))
+        .collect();
+    say(&mut paris, "HSET hash field old");
+    for key in &keys {
+        say(&mut paris, &format!("SET {key} old"));
+    }
+    pass(&mut paris, &mut tokyo);
+
+    let mut refused = 0;
+    for key in &keys {
+        refused += usize::from(is_refused(&mut paris, &format!("SET {key} new XX")));
+        frames_of(&mut paris);
+        say(&mut tokyo, &format!("DEL {key}"));
+    }
+    assert_eq!(refused, 4);
+    assert!(is_refused(&mut paris, "HSETEX hash FXX FIELDS 1 field new"));
+
+    pass(&mut tokyo, &mut paris);
+    assert_eq!(say(&mut paris, "DBSIZE"), Reply::Integer(1));
 }
 
 #[test]

@@ -14,7 +14,6 @@ mod restarts;
 
 use quipu_crdt::NodeName;
 
-use super::pending_frames::MAX_FRAME_BYTES;
 use super::*;
 use crate::testing::{
     apply, bulk, frames_of, id, ok, pair, pass, restored, say, say_all, store, store_at,
@@ -475,9 +474,9 @@ fn a_site_restored_from_a_snapshot_keeps_its_settings_and_scripts() {
 
 #[test]
 #[ignore = "slow: large data"]
-fn many_changes_of_one_command_become_several_frames() {
+fn many_changes_of_one_command_stay_in_one_frame() {
     let [mut store, mut other] = [1, 2].map(|incarnation| Store::new(id("s", incarnation), 7));
-    let name = "x".repeat(MAX_FRAME_BYTES / 10);
+    let name = "x".repeat(2 << 20);
     (0..30).for_each(|key| _ = say(&mut store, &format!("SET {name}{key} v")));
     apply(&mut other, &frames_of(&mut store));
 
@@ -485,14 +484,7 @@ fn many_changes_of_one_command_become_several_frames() {
     store.recent.allow_flush(false);
     say(&mut store, "FLUSHALL");
     let frames = frames_of(&mut store);
-    assert!(frames.len() > 1);
-    assert!(
-        frames
-            .iter()
-            .all(|frame| frame.bytes.len() < 2 * MAX_FRAME_BYTES),
-        "{}",
-        frames.len()
-    );
+    assert_eq!(frames.len(), 1);
     apply(&mut other, &frames);
     assert_eq!((other.version(), other.len()), (store.version(), 0));
 }

@@ -103,14 +103,11 @@ impl EditLog {
         !self.is_alive() && self.conflicts.is_empty()
     }
 
-    /// Returns the memory that folding would free, in bytes. It is not 0 while there is a conflict.
+    /// Returns the memory of the edits, in bytes. It is not 0 while there is a conflict or a cached copy of the text.
     pub(crate) fn backlog(&self) -> usize {
-        // Without folded edits, the text is only a cached copy.
-        let copy = match &self.text {
-            Some(text) if self.folded.is_none() => text.len(),
-            _ => 0,
-        };
-        self.bytes + copy + size_of_val(&self.conflicts[..])
+        // The size of the copy does not count, or one edit of a large string would reach the limit of all edits.
+        let has_copy = self.text.is_some() && self.folded.is_none();
+        self.bytes + usize::from(has_copy) + size_of_val(&self.conflicts[..])
     }
 
     /// Returns the approximate size in a snapshot.
