@@ -3,11 +3,12 @@
 //! The machine stays empty until it replaces another site, or until the recovery starts it as a new site.
 
 use quipu_site::{Departure, DepartureKind, Obstacle, Role, Site};
-use quipu_store::scan_stocks;
+use quipu_store::{scan_stocks, stock_of};
 
 use super::Fault;
 use crate::cluster::Cluster;
 use crate::run::ensure;
+use crate::scenarios::{SCRIPTED, play};
 
 impl Cluster {
     /// Lets a site leave, if its departure succeeds.
@@ -46,7 +47,12 @@ impl Cluster {
         at: usize,
         on_end: impl FnOnce(&mut Self, Result<(), Obstacle>) + 'static,
     ) {
-        self.begin_departure(at, DepartureKind::Permanent, on_end);
+        self.begin_departure(at, DepartureKind::Permanent, move |cluster, result| {
+            if result.is_ok() {
+                cluster.check_no_units(at);
+            }
+            on_end(cluster, result);
+        });
     }
 
     /// Lets a leaving site serve again. Its earlier clients were redirected.
@@ -74,13 +80,12 @@ impl Cluster {
         let result = self.check_dispensable(at);
         self.record_check(result);
 
-        // A member that has missed the departure may have sent units.
-        let site = self.site(at);
-        let number = site.inspect().directories.own();
-        if !site.members().keys().all(|name| site.is_reachable(name)) {
-            self.escrow.may_have_lost = true;
+        let stop = self.nemesis.stops.get(&at);
+        if !stop.is_some_and(|it| it.may_get_units) {
+            self.check_no_units(at);
         }
 
+        let number = self.site(at).inspect().directories.own();
         let version = self.site(at).inspect().version();
         self.nemesis.deleted_wals.push(version);
         self.exit(at, None);
@@ -111,7 +116,23 @@ impl Cluster {
         deleted.any(|version| site.is_none_or(|site| !site.knows(version)))
     }
 
-    /// Checks that a site has no vote, home or units, and that another one has its changes.
+    /// Checks that a site which has left has no units. A member that has missed the departure may still deliver some,
+    /// before or after the deletion of the directory. They are lost until an operator reclaims them.
+    fn check_no_units(&mut self, at: usize) {
+        let site = self.site(at);
+        let stocks = scan_stocks(site.inspect(), 0).stocks;
+        let has_absent_member = !site.members().keys().all(|name| site.is_reachable(name));
+        if let Some((_, stock)) = stocks.iter().find(|(_, stock)| stock.here != 0) {
+            self.fail(format!("s{at} leaves with {stock:?}"));
+        }
+
+        self.escrow.may_have_lost |= has_absent_member;
+        if let Some(stop) = self.nemesis.stops.get_mut(&at) {
+            stop.may_get_units = has_absent_member;
+        }
+    }
+
+    /// Checks that a site has no vote or home, and that another one has its changes.
     fn check_dispensable(&self, at: usize) -> Result<(), String> {
         let site = self.machines[at].site().expect("the site runs");
         let sites = self.loaded_sites().into_iter();
@@ -130,11 +151,6 @@ impl Cluster {
         ensure(!site.home_map().has_own(), || {
             format!("s{at} is deleted while it is a home")
         })?;
-        for (_, stock) in scan_stocks(site.inspect(), 0).stocks {
-            ensure(stock.here == 0, || {
-                format!("s{at} is deleted with {stock:?}")
-            })?;
-        }
 
         // The disk of a site that is down or loading is left to the workload's checks.
         let version = self.nemesis.stops.get(&at).map(|it| &it.version);
@@ -167,4 +183,29 @@ impl Cluster {
             cluster.forget_departed(departed);
         });
     }
+}
+
+#[test]
+fn units_of_an_absent_member_may_arrive_between_a_departure_and_the_deletion() {
+    play(&SCRIPTED, |cluster| {
+        cluster.call_and_commit(1, "QUIPU.STOCK ADD xr 6");
+        cluster.converge()?;
+        cluster.call_and_commit(1, "QUIPU.STOCK GIVE xr 2 s2");
+        cluster.disconnect(&[1]);
+        cluster.sync(1);
+        cluster.crash(1, false, None);
+        cluster.heal();
+
+        cluster.begin_leave(2, |cluster, result| {
+            assert_eq!(result, Ok(()));
+            cluster.start(1);
+        });
+        let has_units = |cluster: &Cluster| {
+            let site = cluster.machines[2].site().expect("the site runs");
+            stock_of(site.inspect(), b"xr").here == 2
+        };
+        assert!(cluster.run_until(30_000, &has_units)? && cluster.is_awake(1));
+        cluster.delete_directory(2);
+        cluster.take_violation()
+    });
 }

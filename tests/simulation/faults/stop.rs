@@ -25,6 +25,8 @@ pub(super) struct Departing {
     is_drained: bool,
     /// The site's changes at the beginning. They include all that it has acknowledged.
     pub(super) version: Version,
+    /// True if a member was absent at the end of the departure, and may have sent units.
+    pub(super) may_get_units: bool,
 }
 
 impl Cluster {
@@ -63,6 +65,7 @@ impl Cluster {
             since: self.now,
             is_drained: false,
             version: self.site(at).frontier(),
+            may_get_units: false,
         };
         self.nemesis.stops.insert(at, departing);
     }
