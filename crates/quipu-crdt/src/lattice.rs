@@ -1,6 +1,9 @@
 //! The trait that all states share.
 
 use core::cmp::Ordering;
+use core::time::Duration;
+
+use crate::ReplicaId;
 
 /// The state or a delta of a replicated data type: an element of a join-semilattice with a least element.
 ///
@@ -59,6 +62,35 @@ pub trait Lattice: Clone + Default + PartialEq {
     #[doc(hidden)]
     fn take_changes(&mut self, earlier: &Self) -> Option<Self> {
         changes_by_comparison(self, earlier)
+    }
+
+    /// Makes this state equal to `earlier` again. `changes` is the result of [`Lattice::take_changes`].
+    #[doc(hidden)]
+    fn revert_changes(&mut self, changes: &Self, earlier: &Self) {
+        if !changes.is_bottom() {
+            self.clone_from(earlier);
+        }
+    }
+
+    /// Removes and returns the events of this delta that are too far ahead of the Unix time `now` to be joined into
+    /// `stored`.
+    #[doc(hidden)]
+    fn split_off_future(&mut self, _stored: &Self, _now: Duration) -> Self {
+        Self::default()
+    }
+
+    /// Returns the delta that lets the defaults of this state win over those in `changes`, or `None` if `changes` has no
+    /// new default.
+    #[doc(hidden)]
+    fn defend_defaults(&self, _changes: &Self) -> Option<Self> {
+        None
+    }
+
+    /// Returns the delta that drops the tombstones of `changes` which no later change can need. This state must include
+    /// `changes`, and all changes of the replicas for which `is_own` is true. Nobody else may write under these.
+    #[doc(hidden)]
+    fn spent_tombstones(&self, _changes: &Self, _is_own: &dyn Fn(ReplicaId) -> bool) -> Self {
+        Self::default()
     }
 
     /// True if this state has dropped deleted text that `earlier` still holds. No delta can express that. Call this

@@ -253,6 +253,12 @@ impl CausalContext {
         self.rows.iter().map(|row| (row.replica, &row.seen))
     }
 
+    /// Up to 16 replicas, evenly spread.
+    pub(crate) fn sample(&self) -> impl Iterator<Item = ReplicaId> + '_ {
+        let step = self.rows.len() / 16 + 1;
+        self.rows.iter().step_by(step).map(|row| row.replica)
+    }
+
     /// The seen changes of one replica.
     #[inline]
     pub(crate) fn seen_of(&self, replica: ReplicaId) -> Option<&Ranges> {

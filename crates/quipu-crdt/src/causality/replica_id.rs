@@ -44,7 +44,7 @@ const RANDOM_BITS: u32 = 49;
 /// |---|---|---|
 /// | [`Causal`](crate::Causal) types | yes: [`Causal::has_all_of`](crate::Causal::has_all_of) | yes: [`Causal::retire`](crate::Causal::retire) |
 /// | [`GCounter`](crate::GCounter), [`PnCounter`](crate::PnCounter), [`AmountCounter`](crate::AmountCounter) | yes, if no member has a larger count of it | no |
-/// | [`PnCounterMap`](crate::PnCounterMap) | yes, if all its changes have arrived | from the keys: [`PnCounterMap::retire`](crate::PnCounterMap::retire) |
+/// | [`PnCounterMap`](crate::PnCounterMap) | yes, if all its changes have arrived | no |
 /// | [`BoundedCounter`](crate::BoundedCounter) | only as [`BoundedCounter::inherit`](crate::BoundedCounter::inherit) says | no |
 /// | [`Text`](crate::Text) | yes, if no member has more characters of it | no: the ids order the text |
 ///

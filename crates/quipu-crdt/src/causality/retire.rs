@@ -71,7 +71,7 @@ impl<S: DotStore> Causal<S> {
             .store
             .dots_within(&CausalContext::span(ended, 1, u64::MAX));
         self.join(&Self::of(S::default(), metadata));
-        self.context.forget(ended);
+        self.forget_replica(ended);
         Ok(())
     }
 }

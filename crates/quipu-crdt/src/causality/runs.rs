@@ -112,7 +112,7 @@ impl<V> Runs<V> {
         };
         let earlier = earlier.into_iter().flat_map(move |runs| {
             let before = runs
-                .range(0..=first - 1)
+                .range(0..first)
                 .next_back()
                 .filter(|(_, (end, _))| first <= *end);
             before.into_iter().chain(runs.range(first..=last))

@@ -113,7 +113,7 @@ pub struct Outline<T> {
     /// The input of [`Lattice::take_piece`]. **It must never be joined:** a causal state lists only its dots here, so a
     /// join would remove their values.
     pub additions: T,
-    /// A delta that must arrive last. Otherwise it could remove a total before the arrival of the one that replaces it.
+    /// A delta with all removals. It is small, and travels with the last piece.
     pub removals: T,
 }
 

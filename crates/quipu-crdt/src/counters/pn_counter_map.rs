@@ -12,12 +12,14 @@
 //! ```
 //!
 //! A replica whose total was removed starts a new one at zero. Older tombstones do not apply to it, so they can be purged.
+//! Only that replica knows that it has made no concurrent change. In `quipu-replica`, it therefore drops them itself.
 //!
 //! *Why this is no dot store.* An enclosing `OrMap` would remove the dots without leaving tombstones.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use core::borrow::Borrow;
 use core::num::NonZeroU64;
+use core::ops::RangeBounds;
 
 use crate::{
     Causal, Dot, DotFun, Lattice, OrMap, Outline, Overflow, ReplicaId, Version, Versioned,
@@ -56,8 +58,9 @@ use crate::{
 ///
 /// # Cost
 /// A key has one entry for each replica that has changed it, and one more after a removal. Concurrent removals leave
-/// one each. A removed key takes space until [`PnCounterMap::purge`]. The delta of `add` has one entry, and a version
-/// has no keys. For n keys and r replicas, reading or changing a key takes O(log n + r log r).
+/// one each. In `quipu-replica`, a removed key goes away once its writers have seen the removal. Elsewhere it takes space
+/// until [`PnCounterMap::purge`]. The delta of `add` has one entry, and a version has no keys. For n keys and r replicas,
+/// changing a key takes O(log n + log r), and reading it O(log n + r).
 ///
 /// *Source:* Baquero, Almeida and Lerche, *The problem with embedded CRDT counters and a solution*, 2016, for the problem.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -127,7 +130,16 @@ impl<K: Clone + Ord> PnCounterMap<K> {
         }
 
         let dot = dot_after(replica, self.state.context.largest(replica))?;
-        self.write_total(&mut delta, dot, key, change.into())?;
+        let mut total = (dot.counter.get(), Sums::default());
+        if let Some(entries) = self.state.get(&key) {
+            for (previous, first, sums) in totals_of(entries, replica) {
+                total = (first, sums);
+                delta.state.context.insert(previous);
+            }
+        }
+
+        let (first, sums) = (total.0, total.1.plus(change)?);
+        delta.insert_new(key, DotFun::of(dot, Entry::Total { first, sums }));
         self.join(&delta);
         Ok(delta)
     }
@@ -174,46 +186,6 @@ impl<K: Clone + Ord> PnCounterMap<K> {
         delta
     }
 
-    /// Moves the counts of the `ended` replicas to `replica`, the caller's own id, and returns the delta. No count
-    /// changes, and the ended replicas no longer take space in each key.
-    ///
-    /// The caller must ensure three conditions, which this method cannot check:
-    /// - All changes of the ended replicas have arrived here. A later one would bring its replica's whole total back.
-    /// - Nobody else retires them, or they count twice. This holds if each node retires only its own earlier ids.
-    /// - Nobody removes a key at the same time. The moved count would survive that removal.
-    ///
-    /// # Errors
-    /// As for [`PnCounterMap::add`].
-    pub fn retire(&mut self, replica: ReplicaId, ended: &[ReplicaId]) -> Result<Self, Overflow> {
-        let ended: BTreeSet<_> = ended.iter().filter(|id| **id != replica).collect();
-        let mut delta = Self::default();
-        let mut last = self.state.context.largest(replica);
-
-        for (key, entries) in self.state.iter() {
-            for (dot, entry) in entries.iter() {
-                if ended.contains(&entry.contributor(dot)) {
-                    delta.state.context.insert(dot);
-                }
-            }
-
-            let mut moved = contributions(entries);
-            moved.retain(|id, _| ended.contains(id));
-            if !moved.is_empty() {
-                let dot = dot_after(replica, last)?;
-                last = dot.counter.get();
-                self.write_total(
-                    &mut delta,
-                    dot,
-                    key.clone(),
-                    moved.values().map(Contribution::value).sum(),
-                )?;
-            }
-        }
-
-        self.join(&delta);
-        Ok(delta)
-    }
-
     /// The count of a key, or 0 if the key is not in the map.
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> i128
     where
@@ -237,6 +209,31 @@ impl<K: Clone + Ord> PnCounterMap<K> {
             .filter_map(|(key, entries)| Some((key, count(entries)?)))
     }
 
+    /// The keys in a range and their counts, in the order of the keys. A range that ends before it begins is empty.
+    ///
+    /// ```
+    /// use quipu_crdt::{PnCounterMap, fresh_replica_id};
+    ///
+    /// let paris = fresh_replica_id!("paris");
+    /// let mut visits = PnCounterMap::new();
+    /// for day in 1..=31 {
+    ///     visits.add(paris, day, 10)?;
+    /// }
+    /// assert_eq!(visits.range(8..15).map(|(_, count)| count).sum::<i128>(), 70);
+    /// # Ok::<(), quipu_crdt::Overflow>(())
+    /// ```
+    pub fn range<Q: Ord + ?Sized, R: RangeBounds<Q>>(
+        &self,
+        keys: R,
+    ) -> impl DoubleEndedIterator<Item = (&K, i128)>
+    where
+        K: Borrow<Q>,
+    {
+        self.state
+            .range(keys)
+            .filter_map(|(key, entries)| Some((key, count(entries)?)))
+    }
+
     /// The number of keys. This reads the whole map.
     pub fn len(&self) -> usize {
         self.iter().count()
@@ -245,31 +242,6 @@ impl<K: Clone + Ord> PnCounterMap<K> {
     /// True if there is no key.
     pub fn is_empty(&self) -> bool {
         self.iter().next().is_none()
-    }
-
-    /// Adds `change` to the total of the replica of `dot`, and moves that total to `dot`. Only `delta` is changed.
-    fn write_total(
-        &self,
-        delta: &mut Self,
-        dot: Dot,
-        key: K,
-        change: i128,
-    ) -> Result<(), Overflow> {
-        let entries = self.state.get(&key).into_iter().flat_map(DotFun::iter);
-        let own = entries.filter(|(other, _)| other.replica == dot.replica);
-
-        let mut total = (dot.counter.get(), Sums::default());
-        for (previous, entry) in own {
-            if let Entry::Total { first, sums } = *entry {
-                total = (first, sums);
-                delta.state.context.insert(previous);
-            }
-        }
-
-        let (first, sums) = total;
-        let sums = sums.plus(change)?;
-        delta.insert_new(key, DotFun::of(dot, Entry::Total { first, sums }));
-        Ok(())
     }
 
     /// Builds the delta that replaces each contribution to these keys by a tombstone.
@@ -300,22 +272,6 @@ impl<K: Clone + Ord> PnCounterMap<K> {
         Ok(delta)
     }
 
-    /// True if a peer has entries of a replica that has no total left here, as after [`PnCounterMap::retire`].
-    fn may_have_retired_totals_of(&self, peer: &Version) -> bool {
-        let known = self.state.context.rows().map(|(replica, _)| replica);
-        let mut candidates: BTreeSet<_> = known.filter(|id| peer.has_live_values(*id)).collect();
-
-        for (dot, entry) in self.state.values().flat_map(DotFun::iter) {
-            if candidates.is_empty() {
-                break;
-            }
-            if matches!(entry, Entry::Total { .. }) {
-                candidates.remove(&dot.replica);
-            }
-        }
-        !candidates.is_empty()
-    }
-
     /// Adds the entries of a further key to a delta.
     fn insert_new(&mut self, key: K, entries: DotFun<Entry>) {
         let mut store = OrMap::default();
@@ -330,12 +286,35 @@ fn dot_after(replica: ReplicaId, last: u64) -> Result<Dot, Overflow> {
     Ok(Dot::new(replica, counter))
 }
 
+/// The totals of one replica with their dots and first change numbers, oldest first.
+fn totals_of(
+    entries: &DotFun<Entry>,
+    replica: ReplicaId,
+) -> impl Iterator<Item = (Dot, u64, Sums)> {
+    entries
+        .iter_of(replica)
+        .filter_map(|(dot, entry)| match *entry {
+            Entry::Total { first, sums } => Some((dot, first, sums)),
+            Entry::Tombstone { .. } => None,
+        })
+}
+
 /// The count of a key, or `None` if all of its changes were removed.
 fn count(entries: &DotFun<Entry>) -> Option<i128> {
-    contributions(entries)
-        .values()
-        .map(Contribution::value)
-        .reduce(|sum, value| sum + value)
+    let mut sum = 0;
+    let mut previous = None;
+    for (dot, entry) in entries.iter() {
+        match entry {
+            Entry::Total { sums, .. } if previous != Some(dot.replica) => sum += sums.value(),
+            _ => {
+                let contributions = contributions(entries);
+                let values = contributions.values().map(Contribution::value);
+                return values.reduce(|sum, value| sum + value);
+            }
+        }
+        previous = Some(dot.replica);
+    }
+    previous.map(|_| sum)
 }
 
 /// The totals of a key that have a change which no removal had seen.
@@ -388,14 +367,13 @@ impl Contribution {
 }
 
 impl Sums {
-    fn plus(mut self, change: i128) -> Result<Self, Overflow> {
+    fn plus(mut self, change: i64) -> Result<Self, Overflow> {
         let sum = if change < 0 {
             &mut self.taken
         } else {
             &mut self.added
         };
-        let amount = u64::try_from(change.unsigned_abs()).map_err(|_| Overflow)?;
-        *sum = sum.checked_add(amount).ok_or(Overflow)?;
+        *sum = sum.checked_add(change.unsigned_abs()).ok_or(Overflow)?;
         Ok(self)
     }
 
@@ -436,6 +414,32 @@ impl<K: Clone + Ord> Lattice for PnCounterMap<K> {
         Some(Self { state })
     }
 
+    fn revert_changes(&mut self, changes: &Self, earlier: &Self) {
+        self.state.revert_changes(&changes.state, &earlier.state);
+    }
+
+    fn spent_tombstones(&self, changes: &Self, is_own: &dyn Fn(ReplicaId) -> bool) -> Self {
+        let own_tombstone = |(dot, entry): (Dot, &Entry)| match *entry {
+            Entry::Tombstone { of, .. } if is_own(of.replica) => Some((dot, of)),
+            _ => None,
+        };
+
+        let mut delta = Self::default();
+        for (key, changed) in changes.state.iter() {
+            if changed.iter().any(|entry| own_tombstone(entry).is_some())
+                && let Some(entries) = self.state.get(key)
+            {
+                for (dot, of) in entries.iter().filter_map(own_tombstone) {
+                    if totals_of(entries, of.replica).all(|(_, first, _)| first > of.counter.get())
+                    {
+                        delta.state.context.insert(dot);
+                    }
+                }
+            }
+        }
+        delta
+    }
+
     fn take_piece(&self, additions: &mut Self, budget: &mut usize) -> Self {
         Self {
             state: self.state.take_piece(&mut additions.state, budget),
@@ -458,13 +462,6 @@ impl<K: Clone + Ord> Versioned for PnCounterMap<K> {
 
     fn outline(&self, version: &Version) -> Outline<Self> {
         let mut outline = Outline::<Self>::default();
-
-        // A moved count must arrive together with the removal of its old total, or the peer would count both.
-        if self.may_have_retired_totals_of(version) {
-            outline.removals = self.since(version);
-            return outline;
-        }
-
         self.state
             .outline(version)
             .put_into(&mut outline, |map| &mut map.state);

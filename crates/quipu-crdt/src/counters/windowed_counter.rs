@@ -13,6 +13,7 @@
 use alloc::collections::BTreeMap;
 use core::cmp::Ordering;
 use core::fmt;
+use core::time::Duration;
 
 use crate::padded::padded;
 use crate::{GCounter, Lattice, Overflow, ReplicaId};
@@ -58,6 +59,7 @@ use crate::{GCounter, Lattice, Overflow, ReplicaId};
 /// One event far in the future would close the present window. So [`WindowedCounter::add`] has an argument for the
 /// latest acceptable time. **Receive the changes of other machines with [`WindowedCounter::join_at`],** which leaves
 /// such events out. A plain `join` has no clock, and trusts all times. A slow clock affects only its own events.
+/// A replica of the crate `quipu-replica` holds such events back by itself, if the times are Unix times.
 ///
 /// # Cost
 /// There are at most `WINDOW + LATENESS` buckets with 32 bytes for each replica, regardless of the number of
@@ -231,6 +233,14 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64>
             .map(|(number, count)| (number * WIDTH, count.value()))
     }
 
+    /// Converts a Unix time to the unit of this counter: the one in which its newest event is within a factor of two.
+    fn in_own_unit(&self, now: Duration) -> Option<u64> {
+        let newest = u128::from(self.watermark()?);
+        let times = [1_000_000_000, 1_000_000, 1000, 1].map(|unit| now.as_nanos() / unit);
+        let is_near = |time: &u128| (time / 2..=time * 2).contains(&newest);
+        times.into_iter().find(is_near)?.try_into().ok()
+    }
+
     /// The number of the newest bucket that has an event.
     fn newest(&self) -> Option<u64> {
         self.buckets.last_key_value().map(|(number, _)| *number)
@@ -314,6 +324,11 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64> Lattice
 
     fn is_bottom(&self) -> bool {
         self.buckets.is_empty() && self.late.is_bottom()
+    }
+
+    fn split_off_future(&mut self, stored: &Self, now: Duration) -> Self {
+        let now = stored.in_own_unit(now).or_else(|| self.in_own_unit(now));
+        now.map(|now| self.split_off_early(now)).unwrap_or_default()
     }
 }
 

@@ -698,6 +698,15 @@ impl Causal<Document> {
 
 impl DotStore for Document {
     #[inline]
+    fn overruled_dots(&self, seen: &CausalContext, changes: &Self) -> Option<CausalContext> {
+        let later = changes.dots().difference(seen);
+        let has_default = later
+            .rows()
+            .any(|(replica, _)| defaults::is_virtual(replica));
+        has_default.then(|| defaults::overruled(self, &changes.part_within(&later)))
+    }
+
+    #[inline]
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext) {
         self.fields.join(ours, &other.fields, theirs);
 

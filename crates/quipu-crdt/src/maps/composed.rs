@@ -48,6 +48,30 @@ macro_rules! __lattice_by_parts {
             ::core::option::Option::Some(changes)
         }
 
+        fn revert_changes(&mut self, changes: &Self, earlier: &Self) {
+            $($crate::Lattice::revert_changes(&mut self.$part, &changes.$part, &earlier.$part);)+
+        }
+
+        fn split_off_future(&mut self, stored: &Self, now: ::core::time::Duration) -> Self {
+            let mut early = Self::default();
+            $(early.$part = $crate::Lattice::split_off_future(&mut self.$part, &stored.$part, now);)+
+            early
+        }
+
+        fn defend_defaults(&self, changes: &Self) -> ::core::option::Option<Self> {
+            let mut delta = ::core::option::Option::<Self>::None;
+            $(if let ::core::option::Option::Some(part) = $crate::Lattice::defend_defaults(&self.$part, &changes.$part) {
+                delta.get_or_insert_default().$part = part;
+            })+
+            delta
+        }
+
+        fn spent_tombstones(&self, changes: &Self, is_own: &dyn Fn($crate::ReplicaId) -> bool) -> Self {
+            let mut delta = Self::default();
+            $(delta.$part = $crate::Lattice::spent_tombstones(&self.$part, &changes.$part, is_own);)+
+            delta
+        }
+
         fn has_dropped_content(&self, earlier: &Self) -> bool {
             $($crate::Lattice::has_dropped_content(&self.$part, &earlier.$part))||+
         }

@@ -1,8 +1,9 @@
 //! The standard `BTreeMap` as a grow-only map of states (G-Map).
 
 use alloc::collections::BTreeMap;
+use core::time::Duration;
 
-use crate::{Lattice, Outline, Versioned};
+use crate::{Lattice, Outline, ReplicaId, Versioned};
 
 /// A grow-only map: a join keeps the keys of both sides, and joins the values of equal keys.
 ///
@@ -73,6 +74,47 @@ impl<K: Clone + Ord, T: Lattice> Lattice for BTreeMap<K, T> {
 
         // A key that was removed is never reached.
         earlier.next().is_none().then_some(changes)
+    }
+
+    fn revert_changes(&mut self, changes: &Self, earlier: &Self) {
+        for (key, delta) in changes {
+            match (self.get_mut(key), earlier.get(key)) {
+                (Some(value), Some(before)) => value.revert_changes(delta, before),
+                _ => drop(self.remove(key)),
+            }
+        }
+    }
+
+    fn split_off_future(&mut self, stored: &Self, now: Duration) -> Self {
+        let empty = T::default();
+        let mut early = Self::new();
+        for (key, value) in self {
+            let part = value.split_off_future(stored.get(key).unwrap_or(&empty), now);
+            if !part.is_bottom() {
+                early.insert(key.clone(), part);
+            }
+        }
+        early
+    }
+
+    fn defend_defaults(&self, changes: &Self) -> Option<Self> {
+        let empty = T::default();
+        let mut delta = None;
+        for (key, value) in changes {
+            if let Some(part) = self.get(key).unwrap_or(&empty).defend_defaults(value) {
+                let parts = delta.get_or_insert_with(Self::new);
+                parts.extend((!part.is_bottom()).then(|| (key.clone(), part)));
+            }
+        }
+        delta
+    }
+
+    fn spent_tombstones(&self, changes: &Self, is_own: &dyn Fn(ReplicaId) -> bool) -> Self {
+        let entry = |(key, value): (&K, &T)| {
+            let part = self.get(key)?.spent_tombstones(value, is_own);
+            (!part.is_bottom()).then(|| (key.clone(), part))
+        };
+        changes.iter().filter_map(entry).collect()
     }
 
     fn has_dropped_content(&self, earlier: &Self) -> bool {

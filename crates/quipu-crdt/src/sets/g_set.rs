@@ -190,6 +190,12 @@ impl<T: Ord + Clone> Lattice for GSet<T> {
         changes
     }
 
+    fn revert_changes(&mut self, changes: &Self, _: &Self) {
+        for element in &changes.elements {
+            self.elements.remove(element);
+        }
+    }
+
     fn take_piece(&self, additions: &mut Self, budget: &mut usize) -> Self {
         let mut piece = Self::default();
         while *budget > 0

@@ -14,7 +14,8 @@ use core::borrow::Borrow;
 use core::fmt;
 use core::hash::{Hash, Hasher};
 use core::mem;
-use core::ops::RangeInclusive;
+use core::ops::Bound::{Excluded, Included, Unbounded};
+use core::ops::RangeBounds;
 
 /// The largest number of entries of a vector. A map that was larger stays a tree until it is empty.
 const FEW: usize = 8;
@@ -121,19 +122,32 @@ impl<K: Ord, V> SmallMap<K, V> {
         }
     }
 
-    /// The entries in a range of keys, which must not end before it begins.
-    pub(crate) fn range(
+    /// The entries in a range of keys. A range that ends before it begins has none.
+    pub(crate) fn range<Q: Ord + ?Sized, R: RangeBounds<Q>>(
         &self,
-        keys: RangeInclusive<K>,
-    ) -> impl DoubleEndedIterator<Item = (&K, &V)> {
-        match self {
+        keys: R,
+    ) -> impl DoubleEndedIterator<Item = (&K, &V)>
+    where
+        K: Borrow<Q>,
+    {
+        let (start, end) = (keys.start_bound(), keys.end_bound());
+        let is_empty = match (start, end) {
+            (Included(start), Included(end)) => start > end,
+            (Included(start) | Excluded(start), Included(end) | Excluded(end)) => start >= end,
+            _ => false,
+        };
+
+        let few = match self {
+            _ if is_empty => &[],
             Self::Few(few) => {
-                let from = few.partition_point(|(key, _)| key < keys.start());
-                let to = few.partition_point(|(key, _)| key <= keys.end());
-                Entries::Few(few[from..to].iter().map(both as Both<K, V>))
+                let is_in = |range, key: &K| RangeBounds::<Q>::contains(&range, key.borrow());
+                let from = few.partition_point(|(key, _)| !is_in((start, Unbounded), key));
+                let to = few.partition_point(|(key, _)| is_in((Unbounded, end), key));
+                &few[from..to]
             }
-            Self::Many(many) => Entries::Many(many.range(keys)),
-        }
+            Self::Many(many) => return Entries::Many(many.range::<Q, _>((start, end))),
+        };
+        Entries::Few(few.iter().map(both as Both<K, V>))
     }
 
     /// Converts a full vector to a tree, so that there is room for one more entry.

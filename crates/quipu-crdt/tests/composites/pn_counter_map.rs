@@ -1,4 +1,7 @@
-//! `PnCounterMap`: purging, overflow, and the size of a synchronization.
+//! `PnCounterMap`: tombstones, ranges, overflow, and the size of a synchronization.
+
+use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::ops::RangeBounds;
 
 use quipu_crdt::{Lattice, Overflow, PnCounterMap, Versioned, wire};
 
@@ -69,23 +72,44 @@ fn one_change_among_many_keys_synchronizes_in_a_few_bytes() -> Result<(), Overfl
 }
 
 #[test]
-fn retiring_keeps_the_counts_and_frees_the_space() -> Result<(), Overflow> {
-    let ended: Vec<_> = (0..20).map(|start| replica(&start.to_string())).collect();
-    let mut map = PnCounterMap::new();
-    for id in &ended {
-        for key in 0..20 {
-            map.add(*id, key, key - 5)?;
+fn a_writer_drops_only_the_tombstones_that_none_of_its_totals_needs() -> Result<(), Overflow> {
+    let [alice, bob] = ["alice", "bob"].map(replica);
+    let mut at_bob = PnCounterMap::new();
+    for key in ["removed", "changed"] {
+        at_bob.add(bob, key, 7)?;
+    }
+    let mut at_alice = at_bob.clone();
+    let removal = at_alice.clear(alice)?;
+    assert!(
+        at_alice
+            .spent_tombstones(&removal, &|id| id == alice)
+            .is_bottom()
+    );
+
+    at_bob.add(bob, "changed", 1)?;
+    at_bob.join(&removal);
+    at_bob.join(&at_bob.spent_tombstones(&removal, &|id| id == bob));
+    assert!(at_bob.iter().eq([(&"changed", 1)]));
+    assert!(!format!("{at_bob:?}").contains("removed"));
+    Ok(())
+}
+
+#[test]
+fn a_range_has_the_keys_that_its_bounds_contain() -> Result<(), Overflow> {
+    let alice = replica("alice");
+    for keys in [5, 200] {
+        let mut counts = PnCounterMap::new();
+        for key in 0..keys {
+            counts.add(alice, key, 1)?;
+        }
+        counts.remove(alice, &3)?;
+
+        let bounds = || (0..7).flat_map(|key| [Included(key), Excluded(key), Unbounded]);
+        for range in bounds().flat_map(|start| bounds().map(move |end| (start, end))) {
+            let expected = counts.iter().filter(|(key, _)| range.contains(*key));
+            assert!(counts.range(range).eq(expected), "{range:?}");
         }
     }
-    let removal = map.clone().remove(ended[0], &7)?;
-    map.add(ended[1], 7, 1)?;
-    map.join(&removal);
-
-    let before = map.clone();
-    let delta = map.retire(ended[2], &ended)?;
-    assert!(map.iter().eq(before.iter()));
-    assert!(wire::encode(&map).len() < wire::encode(&before).len() / 5);
-    assert_eq!(before.joined(&delta), map);
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use quipu_crdt::wire::{self, Encoded};
-use quipu_crdt::{Lattice, NodeName, PnCounterMap, ReplicaId, Versioned};
+use quipu_crdt::{Lattice, NodeName, ReplicaId, Versioned};
 
 use crate::kind::Kind;
 
@@ -61,7 +61,7 @@ pub(crate) fn check_pieces<T: Versioned + Encoded + Debug>(
     }
 }
 
-/// Checks that a journal finds the same changes of a join as a comparison does.
+/// Checks that a journal finds the same changes of a join as a comparison does, and that they can be reverted.
 pub(crate) fn check_journal<T: Lattice + Debug>(state: &T, other: &T) -> Result<(), String> {
     let mut draft = state.clone();
     draft.take_changes(state);
@@ -72,35 +72,16 @@ pub(crate) fn check_journal<T: Lattice + Debug>(state: &T, other: &T) -> Result<
             if state.clone().joined(&changes) == draft
                 && changes.is_bottom() == state.includes(other) =>
         {
-            Ok(())
+            draft.revert_changes(&changes, state);
+            let is_reverted = draft == *state && draft.take_changes(state) == Some(T::default());
+            if is_reverted && draft.joined(other) == state.clone().joined(other) {
+                Ok(())
+            } else {
+                Err(format!("reverting {changes:?} does not restore {state:?}"))
+            }
         }
         changes => Err(format!(
             "joining {other:?} changes {state:?} by {changes:?}"
         )),
-    }
-}
-
-#[test]
-fn no_piece_doubles_a_retired_count() {
-    let [old, new] = [1, 2].map(|incarnation| ReplicaId::new(NodeName::new("n0"), incarnation));
-    let mut state = PnCounterMap::new();
-    for key in 0..10_u8 {
-        state.add(old, key, 7).unwrap();
-    }
-    let mut peer = state.clone();
-    state.retire(new, &[old]).unwrap();
-
-    let mut outline = state.outline(&peer.version());
-    while !outline.additions.is_bottom() {
-        peer.join(&state.take_piece(&mut outline.additions, &mut 1));
-        assert!(peer.iter().all(|(_, count)| count == 7), "{peer:?}");
-    }
-    peer.join(&outline.removals);
-    assert_eq!(peer, state);
-
-    // A peer without the old totals still gets pieces.
-    state.add(new, 0, 1).unwrap();
-    for other in [peer, PnCounterMap::new()] {
-        assert!(!state.outline(&other.version()).additions.is_bottom());
     }
 }

@@ -3,9 +3,11 @@
 //! It lets a caller ignore the deltas of the mutators, and still get all changes without comparing the whole state.
 
 use alloc::boxed::Box;
+use core::mem;
 
+use super::transaction::{erase, insert};
 use super::{Causal, DotStore};
-use crate::{CausalContext, Lattice};
+use crate::{CausalContext, Lattice, ReplicaId};
 
 /// An optional set of changed dots. A state has none before the first [`Lattice::take_changes`].
 #[derive(Default)]
@@ -14,21 +16,48 @@ pub(super) struct Journal(Option<Box<CausalContext>>);
 impl<S: DotStore> Causal<S> {
     /// Implements [`Lattice::take_changes`].
     pub(super) fn take_journal(&mut self, earlier: &Self) -> Option<Self> {
-        let is_unchanged = self.journal.0.as_ref().is_some_and(|dots| dots.is_empty());
-        if is_unchanged && self.context == earlier.context {
+        let Some(dots) = &mut self.journal.0 else {
+            self.journal.0 = Some(Box::default());
+            return self.includes(earlier).then(|| self.difference(earlier));
+        };
+        let mut dots = mem::take(&mut **dots);
+
+        // An assignment leaves no journal. A swap of two states does, and shows in a sample of their contexts.
+        let has_all_of = |replica| self.context.includes_all_of(replica, &earlier.context);
+        let changed = dots.rows().map(|(replica, _)| replica);
+        if !changed.chain(earlier.context.sample()).all(has_all_of) {
+            return None;
+        }
+        if dots.is_empty() {
             return Some(Self::default());
         }
 
-        let Some(mut dots) = self.journal.0.replace(Box::default()) else {
-            return self.includes(earlier).then(|| self.difference(earlier));
-        };
-        if !self.context.includes(&earlier.context) {
-            return None;
-        }
+        // A transaction that panics uses up dots without a delta. They travel with the next change of their replica.
+        let rows = CausalContext::of_spans(dots.rows().map(|(replica, _)| (replica, 1, u64::MAX)));
+        dots.join(
+            &self
+                .context
+                .intersection(&rows)
+                .difference(&earlier.context),
+        );
+        Some(Self::of(self.store.part_within(&dots), dots).difference(earlier))
+    }
 
-        // A transaction that panics uses up dots without a delta.
-        dots.join(&self.context.difference(&earlier.context));
-        Some(Self::of(self.store.part_within(&dots), *dots).difference(earlier))
+    /// Implements [`Lattice::revert_changes`], for changes that have created or removed these dots.
+    pub(super) fn revert(&mut self, dots: &CausalContext, earlier: &Self) {
+        let restored = earlier.store.part_within(dots);
+        self.summary.invalidate(dots);
+        self.backup.follow(&mut self.context, &restored, dots);
+
+        erase(&mut self.store, &self.context, dots);
+        insert(&mut self.store, &mut self.context, &restored);
+        self.context.remove_all(&dots.difference(&earlier.context));
+    }
+
+    /// Removes a replica from the context. No journal can express that.
+    pub(crate) fn forget_replica(&mut self, replica: ReplicaId) {
+        self.context.forget(replica);
+        self.journal = Journal::default();
     }
 }
 

@@ -101,6 +101,12 @@ pub trait DotStore: Clone + Default + PartialEq {
     fn metadata_dots(&self) -> CausalContext {
         CausalContext::default()
     }
+
+    /// The dots that [`Lattice::defend_defaults`] removes. `seen` is the causal context of this store.
+    #[doc(hidden)]
+    fn overruled_dots(&self, _seen: &CausalContext, _changes: &Self) -> Option<CausalContext> {
+        None
+    }
 }
 
 /// Changes a dot store. It numbers new changes and records removed ones for the delta.
@@ -635,6 +641,15 @@ impl<S: DotStore> Lattice for Causal<S> {
 
     fn take_changes(&mut self, earlier: &Self) -> Option<Self> {
         self.take_journal(earlier)
+    }
+
+    fn revert_changes(&mut self, changes: &Self, earlier: &Self) {
+        self.revert(&changes.context, earlier);
+    }
+
+    fn defend_defaults(&self, changes: &Self) -> Option<Self> {
+        let dots = self.store.overruled_dots(&self.context, &changes.store)?;
+        Some(Self::of(S::default(), dots))
     }
 
     fn take_piece(&self, additions: &mut Self, budget: &mut usize) -> Self {

@@ -185,14 +185,14 @@ impl<S: DotStore> Transaction<'_, S> {
 }
 
 /// Removes the values under `dots`.
-fn erase<S: DotStore>(store: &mut S, context: &CausalContext, dots: &CausalContext) {
+pub(super) fn erase<S: DotStore>(store: &mut S, context: &CausalContext, dots: &CausalContext) {
     if !dots.is_empty() {
         store.join(context, &S::default(), dots);
     }
 }
 
 /// Adds values whose dots are in `context`, but not in the store.
-fn insert<S: DotStore>(store: &mut S, context: &mut CausalContext, values: &S) {
+pub(super) fn insert<S: DotStore>(store: &mut S, context: &mut CausalContext, values: &S) {
     if values.is_empty() {
         return;
     }

@@ -264,6 +264,17 @@ impl<V> DotFun<V> {
         self.entries().map(|entry| (entry.dot, entry.value))
     }
 
+    /// The live dots of one replica and their values, in the order of dots.
+    pub(crate) fn iter_of(&self, replica: ReplicaId) -> impl Iterator<Item = (Dot, &V)> + '_ {
+        let mut words = SmallVec::<[Word; 2]>::new();
+        let all = CausalContext::span(replica, 1, u64::MAX);
+        self.words_within(&all, &mut |word| words.push(word));
+        words.into_iter().flat_map(move |word| {
+            word.dots()
+                .filter_map(move |dot| Some((dot, self.get_in_word(word, dot)?)))
+        })
+    }
+
     /// Like [`DotFun::iter`], with the rows.
     pub(crate) fn entries(&self) -> impl Iterator<Item = Entry<'_, V>> + '_ {
         let (few, many) = match &self.repr {

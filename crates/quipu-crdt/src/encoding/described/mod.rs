@@ -78,8 +78,12 @@ impl serde::ser::Error for EncodeError {
 }
 
 /// A value does not fit the type that reads it.
-#[derive(Debug)]
-pub(crate) struct Mismatch;
+#[derive(Debug, Default)]
+pub(crate) struct Mismatch {
+    /// The name of a variant, if the cause is that the type lacks it.
+    #[cfg(feature = "replica")]
+    pub(crate) variant: Option<String>,
+}
 
 impl fmt::Display for Mismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -91,7 +95,13 @@ impl core::error::Error for Mismatch {}
 
 impl serde::de::Error for Mismatch {
     fn custom<T: fmt::Display>(_: T) -> Self {
-        Self
+        Self::default()
+    }
+
+    #[cfg(feature = "replica")]
+    fn unknown_variant(variant: &str, _: &'static [&'static str]) -> Self {
+        let variant = Some(variant.into());
+        Self { variant }
     }
 }
 

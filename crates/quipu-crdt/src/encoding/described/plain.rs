@@ -37,7 +37,7 @@ struct Probe {
 impl Probe {
     fn nest(&mut self) -> Result<&mut Self, Mismatch> {
         if self.nested_types == MAX_NESTED_TYPES {
-            return Err(Mismatch);
+            return Err(Mismatch::default());
         }
         self.nested_types += 1;
         Ok(self)
@@ -72,7 +72,7 @@ impl<'de> Deserializer<'de> for &mut Probe {
     forward_to_deserialize_any! { unit_struct tuple_struct map struct enum identifier ignored_any }
 
     fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Mismatch> {
-        Err(Mismatch)
+        Err(Mismatch::default())
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mismatch> {

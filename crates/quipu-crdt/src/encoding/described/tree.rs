@@ -182,7 +182,7 @@ impl<'de> Deserializer<'de> for Tree {
         let variant = match self {
             Self::String(_) => Vec::from([(self, Self::Null)]),
             Self::Map(entries) if entries.len() == 1 => entries,
-            _ => return Err(Mismatch),
+            _ => return Err(Mismatch::default()),
         };
         visitor.visit_enum(MapAccessDeserializer::new(MapDeserializer::new(
             variant.into_iter(),

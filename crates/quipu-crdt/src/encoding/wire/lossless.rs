@@ -28,7 +28,7 @@ std::thread_local! {
 enum Mode {
     Lenient,
     Strict,
-    Refused { field: String },
+    Refused(Refusal),
 }
 
 /// The reason why [`decode`] has failed.
@@ -38,6 +38,8 @@ pub enum Refusal {
     Undecodable(DecodeError),
     /// A value has a field with this name, which its type would drop.
     UnknownField(String),
+    /// A value has a variant with this name, which its type lacks.
+    UnknownVariant(String),
 }
 
 /// Sets the mode until it is dropped, even by a panic.
@@ -48,8 +50,17 @@ pub fn decode<T: Encoded>(bytes: &[u8]) -> Result<T, Refusal> {
     let _guard = ModeGuard::set(Mode::Strict);
     let result = super::decode(bytes);
     match MODE.replace(Mode::Lenient) {
-        Mode::Refused { field } => Err(Refusal::UnknownField(field)),
+        Mode::Refused(refusal) => Err(refusal),
         Mode::Lenient | Mode::Strict => result.map_err(Refusal::Undecodable),
+    }
+}
+
+/// Records the unknown variant for which decoding has failed, if that was the cause. Does nothing outside [`decode`].
+pub(super) fn record_variant(variant: Option<&str>) {
+    if let Some(variant) = variant
+        && MODE.with_borrow(|mode| *mode == Mode::Strict)
+    {
+        MODE.set(Mode::Refused(Refusal::UnknownVariant(variant.into())));
     }
 }
 
@@ -67,7 +78,7 @@ pub(super) fn check<T: Encoded>(bytes: &[u8], state: &T) -> Result<(), DecodeErr
 
     match unknown_field::<T>(bytes, &written)? {
         Some(field) => {
-            MODE.set(Mode::Refused { field });
+            MODE.set(Mode::Refused(Refusal::UnknownField(field)));
             Err(malformed)
         }
         None => Ok(()),

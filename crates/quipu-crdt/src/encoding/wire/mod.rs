@@ -291,8 +291,10 @@ fn decode_plain<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
 }
 
 fn decode_described<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
-    let state = T::deserialize(parse_described::<T>(bytes)?)
-        .map_err(|_| DecodeError::Malformed { at: bytes.len() })?;
+    let state = T::deserialize(parse_described::<T>(bytes)?);
+    #[cfg(feature = "replica")]
+    let state = state.inspect_err(|mismatch| lossless::record_variant(mismatch.variant.as_deref()));
+    let state = state.map_err(|_| DecodeError::Malformed { at: bytes.len() })?;
 
     #[cfg(feature = "replica")]
     lossless::check(bytes, &state)?;

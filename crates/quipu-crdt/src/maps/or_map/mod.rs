@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use core::borrow::Borrow;
 use core::fmt;
 use core::hash::{Hash, Hasher};
+use core::ops::RangeBounds;
 
 use entries::Entries;
 pub use removal::Deletable;
@@ -239,16 +240,9 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
 
     /// The largest key that is at most `key`, and the smallest key that is at least `key`.
     pub(crate) fn neighbours(&self, key: &K) -> [Option<&K>; 2] {
-        // `SmallMap::range` needs bounds in order.
-        let range = |from: Option<&K>, to: Option<&K>| {
-            let (from, to) = from.zip(to).filter(|(from, to)| from <= to)?;
-            let entries = self.entries.visible().range(from.clone()..=to.clone());
-            Some(entries.map(|(key, _)| key))
-        };
-
-        let before = range(self.keys().next(), Some(key)).and_then(|mut keys| keys.next_back());
-        let after = range(Some(key), self.keys().next_back()).and_then(|mut keys| keys.next());
-        [before, after]
+        let before = self.range::<K, _>(..=key).next_back();
+        let after = self.range::<K, _>(key..).next();
+        [before, after].map(|entry| entry.map(|(key, _)| key))
     }
 
     /// Inserts a value under a key that is not in the map, and indexes its dots. Does nothing if the value is empty.
@@ -270,6 +264,17 @@ impl<K: Ord, S> OrMap<K, S> {
         K: Borrow<Q>,
     {
         self.entries.visible().get(key)
+    }
+
+    /// The keys in a range and their values, in the order of the keys. A range that ends before it begins is empty.
+    pub fn range<Q: Ord + ?Sized, R: RangeBounds<Q>>(
+        &self,
+        keys: R,
+    ) -> impl DoubleEndedIterator<Item = (&K, &S)>
+    where
+        K: Borrow<Q>,
+    {
+        self.entries.visible().range(keys)
     }
 
     /// The stored key that equals `key`, and its value.
