@@ -31,7 +31,7 @@ lattice! { struct Tallies { likes: PnCounterMap<String>, counters: BTreeMap<u32,
 /// Sends a million keys to a new peer, which runs in a process of its own.
 pub fn measure_new_peer() -> Result<()> {
     let directory = tempdir_in(".")?;
-    let paris = Replica::<Shop>::open(directory.path().join("paris"), "paris")?;
+    let paris = Replica::<Shop>::open(directory.path().join("paris"), "shop", "paris")?;
     paris.update(|shop, me| {
         (0..KEYS).try_for_each(|number| shop.likes.add(me, key(number), 1).map(drop))
     })?;
@@ -82,7 +82,7 @@ pub fn measure_new_peer() -> Result<()> {
 
 /// Opens the new peer, and answers requests if that is its role. Prints its CPU time, peak memory and current memory.
 pub fn run_child(role: &str, directory: &Path) -> Result<()> {
-    let tokyo = Replica::<Shop>::open(directory, "tokyo")?;
+    let tokyo = Replica::<Shop>::open(directory, "shop", "tokyo")?;
     while role == "answer"
         && let Ok(request) = read_frame(&mut io::stdin())
     {
@@ -101,7 +101,7 @@ pub fn run_child(role: &str, directory: &Path) -> Result<()> {
 
 pub fn measure_updates() -> Result<()> {
     let directory = tempdir_in(".")?;
-    let page = Replica::<Page>::open(directory.path().join("page"), "paris")?;
+    let page = Replica::<Page>::open(directory.path().join("page"), "shop", "paris")?;
 
     // Words at scattered positions make as many runs as an edited text has.
     let insert = |page: &mut Page, me, number: usize, text| {
@@ -130,7 +130,7 @@ pub fn measure_updates() -> Result<()> {
     })?;
 
     let path = directory.path().join("tallies");
-    let tallies = Replica::<Tallies>::open(&path, "paris")?;
+    let tallies = Replica::<Tallies>::open(&path, "shop", "paris")?;
     tallies.update(|tallies, me| {
         (0..ELEMENTS).try_for_each(|number| {
             tallies
@@ -148,7 +148,7 @@ pub fn measure_updates() -> Result<()> {
     )?;
 
     drop(tallies);
-    let shop = Replica::<Shop>::open(&path, "paris")?;
+    let shop = Replica::<Shop>::open(&path, "shop", "paris")?;
     time_updates(
         "a like after a release has removed that field",
         &shop,
@@ -198,7 +198,7 @@ fn read_usage(pipe: impl Read) -> Result<[f64; 3]> {
     numbers.try_into().ok().context("three numbers")
 }
 
-fn cpu_seconds() -> f64 {
+pub fn cpu_seconds() -> f64 {
     let time = std::time::Duration::try_from(clock_gettime(ClockId::ProcessCPUTime));
     time.unwrap_or_default().as_secs_f64()
 }

@@ -1,8 +1,9 @@
 //! Measures durable updates beside `SQLite`, and the cost of exchanges and of large states. The files go into the current
 //! directory, because the temporary one may be in memory.
 //!
-//! The argument `updates` or `exchanges` selects one of the first two tables. `large` prints the third one.
+//! The argument `updates` or `exchanges` selects one of the first two tables. `large` and `deploys` print further ones.
 
+mod deploys;
 mod large;
 
 use std::path::Path;
@@ -53,6 +54,12 @@ fn main() -> Result<()> {
         large::measure_new_peer()?;
         large::measure_updates()?;
     }
+
+    if arguments == ["deploys"] {
+        println!("\n| deploys | result |");
+        println!("|---|---|");
+        deploys::measure()?;
+    }
     Ok(())
 }
 
@@ -86,7 +93,7 @@ fn compare_updates(keys: u32) -> Result<()> {
     }
 
     drop(replica);
-    let reopened = Likes::open(directory.path().join("paris"), "paris")?;
+    let reopened = Likes::open(directory.path().join("paris"), "likes", "paris")?;
     let stored: i128 = reopened.read(|likes| likes.iter().map(|(_, count)| count).sum())?;
     ensure!(
         stored == expected,
@@ -156,7 +163,7 @@ fn measure_exchanges(keys: u32) -> Result<()> {
 }
 
 fn open_replica(directory: &Path, name: &str, keys: u32) -> Result<Likes> {
-    let replica = Likes::open(directory.join(name), name)?;
+    let replica = Likes::open(directory.join(name), "likes", name)?;
     replica.update(|likes, me| {
         for number in 0..keys {
             likes.add(me, key(number), 1)?;

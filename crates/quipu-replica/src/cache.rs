@@ -66,6 +66,20 @@ impl<K: Copy + Ord, V> Cache<K, V> {
         }
     }
 
+    /// Lets `change` shrink each value, and return its new size. Removes the values for which it returns `None`.
+    pub(crate) fn retain(&mut self, mut change: impl FnMut(&mut V) -> Option<usize>) {
+        self.entries.retain(|_, entry| {
+            let bytes = change(&mut entry.value);
+            entry.bytes = entry.bytes.min(bytes.unwrap_or(0));
+            bytes.is_some()
+        });
+        self.bytes = self.entries.values().map(|entry| entry.bytes).sum();
+    }
+
+    pub(crate) fn get_mut(&mut self, key: K) -> Option<&mut V> {
+        self.entries.get_mut(&key).map(|entry| &mut entry.value)
+    }
+
     pub(crate) fn clear(&mut self) {
         self.entries.clear();
         self.bytes = 0;
@@ -80,6 +94,14 @@ impl<K: Copy + Ord, V> Cache<K, V> {
 
     pub(crate) fn get(&self, key: K) -> Option<&V> {
         self.entries.get(&key).map(|entry| &entry.value)
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &V> {
+        self.entries.values().map(|entry| &entry.value)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.entries.len()
     }
 }
 

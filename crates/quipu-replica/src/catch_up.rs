@@ -1,10 +1,10 @@
 //! The sending side of a catch-up: all that a peer's version lacks, as deltas of a bounded size.
 //!
-//! Each piece is read from the current state when the peer has stored the one before it. So the sender copies no more
+//! Each piece is read from the current state when the peer has confirmed the one before it. So the sender copies no more
 //! than one piece, and its lock is free in between.
 //!
-//! Only the last piece removes anything. It also has the deltas since the start of the catch-up. A peer therefore never
-//! drops a counter's total before it has the newer one, even if the sender is lost halfway.
+//! The last piece has the removals, and the deltas since the start of the catch-up. All pieces together therefore bring the
+//! peer to the sender's state at that moment.
 
 use std::mem;
 

@@ -8,6 +8,8 @@
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
+use quipu_crdt::ReplicaId;
+
 use crate::delta_log::Position;
 use crate::error::Error;
 use crate::gossip::Gossip;
@@ -46,7 +48,10 @@ struct Budget {
 pub(crate) struct Space<'a> {
     budget: &'a mut Budget,
     storage: &'a Mutex<Option<Storage>>,
-    is_replaced: bool,
+    /// The position up to which the log has the state.
+    pub(crate) durable: Position,
+    /// The failure that stops the replica.
+    failure: Option<Error>,
 }
 
 impl Space<'_> {
@@ -57,13 +62,7 @@ impl Space<'_> {
             return Ok(());
         }
 
-        let mut storage = lock(self.storage);
-        let stopped = || Error::Stopped("a write has failed".into());
-        let spare = storage
-            .as_mut()
-            .ok_or_else(stopped)?
-            .reserve(self.budget.promised + bytes)
-            .inspect_err(|error| self.is_replaced = matches!(error, Error::Replaced))?;
+        let spare = self.make_room(self.budget.promised + bytes)?;
         self.budget.free = spare - self.budget.promised;
         Ok(())
     }
@@ -76,6 +75,34 @@ impl Space<'_> {
         self.budget.promised += bytes;
         Ok(())
     }
+
+    /// Replaces the ID in the ID file, or erases it. The log must have all changes of a new ID.
+    pub(crate) fn claim(&mut self, id: Option<ReplicaId>) -> Result<(), Error> {
+        self.make_room(0)?;
+        let claimed = lock(self.storage)
+            .as_mut()
+            .ok_or_else(stopped)?
+            .change_id(id);
+        claimed.map_err(|error| {
+            self.failure = Some(error);
+            stopped()
+        })
+    }
+
+    fn make_room(&mut self, bytes: usize) -> Result<usize, Error> {
+        let spare = lock(self.storage)
+            .as_mut()
+            .ok_or_else(stopped)?
+            .reserve(bytes);
+        if matches!(spare, Err(Error::Replaced)) {
+            self.failure = Some(Error::Replaced);
+        }
+        spare
+    }
+}
+
+fn stopped() -> Error {
+    Error::Stopped("a write has failed".into())
 }
 
 impl<T: State> Committer<T> {
@@ -106,12 +133,13 @@ impl<T: State> Committer<T> {
         let mut space = Space {
             budget: &mut core.budget,
             storage: &self.storage,
-            is_replaced: false,
+            durable: core.durable,
+            failure: None,
         };
         let result = work(&mut core.gossip, &mut space);
-        if space.is_replaced {
-            self.stop(core, &Error::Replaced);
-            return Err(Error::Replaced);
+        if let Some(error) = space.failure {
+            self.stop(core, &error);
+            return Err(error);
         }
 
         let seen = guard.gossip.head();

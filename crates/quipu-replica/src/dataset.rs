@@ -15,6 +15,7 @@ pub(crate) struct Label {
 /// The choices of the application.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Dataset {
+    /// The public API requires it. The tests leave it out to stand for a replica of release 0.1.8.
     pub(crate) name: Option<String>,
     pub(crate) accepts_unnamed: Option<bool>,
 }

@@ -61,6 +61,13 @@ impl DeltaLog {
         Position(self.dropped + self.entries.len() as u64)
     }
 
+    /// The number of deltas after a position, except those that are known to have come from `peer`.
+    pub(crate) fn count_after(&self, position: Position, peer: Session) -> u64 {
+        let all = self.head().0.saturating_sub(position.0);
+        let newest = self.entries.iter().rev().zip(0..all);
+        all - newest.filter(|(entry, _)| entry.source == peer).count() as u64
+    }
+
     /// Drops all deltas.
     pub(crate) fn clear(&mut self) {
         self.dropped = self.head().0;

@@ -35,8 +35,10 @@ impl<T: State> Draft<T> {
         let result = match result {
             Ok(result) => result,
             Err(error) => {
-                let is_unchanged = !is_trimmed && delta.is_some_and(|delta| delta.is_bottom());
-                self.copy = is_unchanged.then_some(copy);
+                if let Some(delta) = delta.filter(|_| !is_trimmed) {
+                    copy.revert_changes(&delta, state);
+                    self.copy = Some(copy);
+                }
                 return Err(CallError::Closure(error));
             }
         };

@@ -55,6 +55,10 @@ pub enum Error {
     #[error("the data has another type than this replica's state: {0}")]
     WrongType(DecodeError),
 
+    /// The options have no [name for the data](crate::ReplicaOptions::dataset).
+    #[error("a replica needs the name of its data; call `dataset` before `open`")]
+    NoDataset,
+
     /// The log or the peer belongs to another [set of data](crate::ReplicaOptions::dataset).
     #[error(
         "expected {}, but found {}; check the path or the address",
@@ -73,6 +77,10 @@ pub enum Error {
         "a value has the field `{0}`, which this program does not know; upgrade it, or declare the field"
     )]
     UnknownField(String),
+
+    /// The log or the packet has a value with this variant of an enum, which this program lacks. Nothing was changed.
+    #[error("a value has the variant `{0}`, which this program does not know; upgrade it")]
+    UnknownVariant(String),
 
     /// The update was undone, because one of its values cannot be encoded.
     #[error(transparent)]
@@ -110,6 +118,25 @@ pub enum Error {
         "the peer keeps forgetting this exchange; check that all requests reach the same replica"
     )]
     UnstablePeer,
+
+    /// The update has changed nothing, because [`leave`](crate::Replica::leave) was called.
+    #[error("the replica has left, and takes no more updates")]
+    Left,
+
+    /// The peer of [`leave`](crate::Replica::leave) has all changes, but takes no ID. It is leaving too, has release 0.1.8,
+    /// or holds back events from this replica's clock.
+    #[error("the peer has all changes, but takes no ID; leave to another peer")]
+    NoHeir,
+}
+
+impl Error {
+    /// True if the data is another kind of state, and not one of this kind with a value that is unknown here.
+    pub(crate) fn is_other_kind(&self) -> bool {
+        matches!(
+            self,
+            Self::WrongType(DecodeError::Kind { .. } | DecodeError::Parameters)
+        )
+    }
 }
 
 /// The error of a call that takes a closure: that of the closure, or that of the replica.

@@ -3,18 +3,19 @@
 use std::sync::Mutex;
 use std::thread;
 
-use quipu_crdt::{NodeName, wire};
+use quipu_crdt::{NodeName, ReplicaId, wire};
 
 use crate::cache::Cache;
 use crate::commit::Committer;
 use crate::dataset::Dataset;
 use crate::delta_log::{Position, Session};
 use crate::error::{CallError, Error};
-use crate::gossip::{Gossip, Incoming};
+use crate::gossip::{Content, Gossip, Incoming, Received};
 use crate::limits::{Limits, MAX_MESSAGE_BYTES, MAX_TRANSFERS};
 use crate::lock::lock;
 use crate::message::{Ask, Header, Message};
 use crate::state::{Delta, State};
+use crate::status::Status;
 use crate::transfer::{Accepted, Call, Progress, Responder};
 use crate::turn::Side;
 
@@ -30,6 +31,8 @@ const PAUSE_HALVINGS: u32 = 6;
 /// A replica's state, and its knowledge of unfinished exchanges.
 pub(crate) struct Endpoint<T> {
     pub(crate) committer: Committer<T>,
+    /// A copy of the current ID, which can be read during an update.
+    pub(crate) id: Mutex<ReplicaId>,
     dataset: Dataset,
     limits: Limits,
     /// Held from the decoding of a message until its join. Waiting requests so hold no decoded states.
@@ -39,6 +42,17 @@ pub(crate) struct Endpoint<T> {
     responses: Mutex<Cache<NodeName, Header>>,
     /// Long transfers whose transport has failed.
     interrupted: Mutex<Cache<NodeName, Attempt>>,
+    /// The full name of each peer that was called, and the session that has answered last.
+    called: Mutex<Cache<NodeName, (String, Option<Session>)>>,
+}
+
+/// The end at which an exchange aims.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// Each side has all that the other one had at the start.
+    Sync,
+    /// The peer has all changes of this replica, and its IDs.
+    Leave,
 }
 
 /// A call, and the number of further failures after which it is still repeated.
@@ -47,18 +61,28 @@ struct Attempt {
     repeats: usize,
 }
 
-/// One run of [`Endpoint::sync_with`].
+/// One run of [`Endpoint::call`].
 struct Exchange<'a, T: State> {
     endpoint: &'a Endpoint<T>,
     peer: NodeName,
+    purpose: Purpose,
+    /// This replica's position at the start.
+    goal: Position,
     /// The session that has answered last. It may have this replica's turn.
     session: Option<Session>,
 }
 
 impl<T: State> Endpoint<T> {
-    pub(crate) fn new(committer: Committer<T>, dataset: Dataset, limits: Limits) -> Self {
+    pub(crate) fn new(
+        committer: Committer<T>,
+        id: ReplicaId,
+        dataset: Dataset,
+        limits: Limits,
+    ) -> Self {
         Self {
             committer,
+            id: Mutex::new(id),
+            called: Mutex::new(Cache::new(limits.peers, 0)),
             dataset,
             limits,
             receiving: Mutex::new(()),
@@ -68,19 +92,52 @@ impl<T: State> Endpoint<T> {
         }
     }
 
-    pub(crate) fn sync_with<B: AsRef<[u8]>, E>(
+    pub(crate) fn call<B: AsRef<[u8]>, E>(
         &self,
-        peer: NodeName,
+        name: &str,
+        purpose: Purpose,
         mut send: impl FnMut(&[u8]) -> Result<B, E>,
     ) -> Result<(), CallError<E>> {
+        let peer = NodeName::new(name);
+        let mut called = lock(&self.called);
+        if called.get(peer).is_none() {
+            called.insert(peer, (name.into(), None), 0);
+        }
+        drop(called);
+
+        let goal = self.committer.durably(|gossip, space| {
+            if purpose == Purpose::Leave {
+                gossip.handover.stop_writing();
+            }
+            gossip.maintain(&mut |bytes| space.reserve(bytes));
+            gossip.head()
+        })?;
         let mut exchange = Exchange {
             endpoint: self,
             peer,
+            purpose,
+            goal,
             session: None,
         };
         let result = exchange.run(&mut send);
         exchange.answered_by(None);
         result
+    }
+
+    pub(crate) fn status(&self) -> Result<Status, Error> {
+        let called: Vec<_> = lock(&self.called).values().cloned().collect();
+        self.committer.durably(|gossip, _| {
+            let status_of =
+                |session: Option<_>| session.map(|it| gossip.status_of(it)).unwrap_or_default();
+            Status {
+                is_caught_up: gossip.is_caught_up(),
+                peers: called
+                    .into_iter()
+                    .map(|(name, session)| (name, status_of(session)))
+                    .collect(),
+                spare_ids: gossip.handover.spare_ids(),
+            }
+        })
     }
 
     pub(crate) fn answer(&self, request: &[u8]) -> Result<Vec<u8>, Error> {
@@ -90,19 +147,28 @@ impl<T: State> Endpoint<T> {
             Accepted::Message(bytes) => bytes,
         };
 
-        let (caller, response) = self.receive(&bytes, Side::Answering, |gossip, message| {
-            let response = gossip.respond(&message, Side::Answering);
-            (message.header.from, response)
-        })?;
+        let (caller, response) = self.receive(
+            &bytes,
+            Side::Answering,
+            |gossip, message, refusal| match refusal {
+                Some(error) => Err(error),
+                None => Ok((
+                    message.header.from,
+                    gossip.respond(&message, Side::Answering),
+                )),
+            },
+        )??;
         lock(&self.responder).reply(request, caller, response.bytes)
     }
 
     /// Receives a message, and then runs `next` under the same lock. Known changes are not even decoded.
+    ///
+    /// `next` also gets the reason for which the changes were refused, if the exchange should fail now.
     fn receive<R>(
         &self,
         bytes: &[u8],
         side: Side,
-        next: impl FnOnce(&mut Gossip<T>, Incoming<T>) -> R,
+        next: impl FnOnce(&mut Gossip<T>, Incoming<T>, Option<Error>) -> R,
     ) -> Result<R, Error> {
         let message = Message::decode(bytes)?;
         let header = message.header;
@@ -113,32 +179,59 @@ impl<T: State> Endpoint<T> {
         let receiving = lock(&self.receiving);
         let lacks_changes = |gossip: &mut Gossip<T>| gossip.lacks_changes_of(&header);
         let is_new = !message.changes.is_empty() && self.committer.briefly(lacks_changes);
-        let changes = is_new
-            .then(|| Delta::received(message.changes))
-            .transpose()?;
+        let changes = match is_new.then(|| Delta::received(message.changes)).transpose() {
+            Err(error) if error.is_other_kind() => return Err(error),
+            changes => changes,
+        };
         let version = (header.ask == Some(Ask::CatchUp))
-            .then(|| wire::decode(message.version).map_err(Error::WrongType))
+            .then(|| decode_version::<T>(message.version))
             .transpose()?;
 
-        self.committer.durably(move |gossip, space| {
-            gossip.receive(&header, changes, side, &mut |bytes| space.reserve(bytes))?;
+        let (result, can_adopt) = self.committer.durably(move |gossip, space| {
+            let gift = message.gift.as_ref();
+            let Received { header, refusal } =
+                gossip.receive(&header, Content { changes, gift }, side, &mut |bytes| {
+                    space.reserve(bytes)
+                })?;
             drop(receiving);
-            Ok(next(gossip, Incoming { header, version }))
-        })?
+            let result = next(gossip, Incoming { header, version }, refusal);
+            Ok::<_, Error>((result, gossip.handover.can_adopt()))
+        })??;
+
+        if can_adopt {
+            self.adopt_id()?;
+        }
+        Ok(result)
+    }
+
+    /// Continues under a spare ID. If the disk cannot be written, the next message tries again.
+    fn adopt_id(&self) -> Result<(), Error> {
+        self.committer.durably(|gossip, space| {
+            let durable = space.durable;
+            if let Some(id) = gossip
+                .handover
+                .adopt(durable, |id| space.claim(Some(id)).is_ok())
+            {
+                *lock(&self.id) = id;
+            }
+        })
+    }
+}
+
+/// Decodes a peer's version. Some versions hold values, which may be unknown here. The whole state is then the answer.
+fn decode_version<T: State>(bytes: &[u8]) -> Result<T::Version, Error> {
+    match wire::decode(bytes).map_err(Error::WrongType) {
+        Err(error) if !error.is_other_kind() => Ok(T::default().version()),
+        version => version,
     }
 }
 
 impl<T: State> Exchange<'_, T> {
-    /// Sends messages until each side has all that the other one had at the start.
+    /// Sends messages until the exchange has reached its purpose.
     fn run<B: AsRef<[u8]>, E>(
         &mut self,
         send: &mut impl FnMut(&[u8]) -> Result<B, E>,
     ) -> Result<(), CallError<E>> {
-        let Endpoint {
-            committer, limits, ..
-        } = self.endpoint;
-        let our_goal = committer.durably(|gossip, _| gossip.head())?;
-
         // The response to an interrupted call may be old, so it sets no goal.
         let interrupted = lock(&self.endpoint.interrupted).remove(self.peer);
         let mut response = match interrupted {
@@ -149,7 +242,7 @@ impl<T: State> Exchange<'_, T> {
         let mut their_goal: Option<(Session, Position)> = None;
         let mut starts = 0;
         let mut idle_rounds = 0;
-        for _ in 0..limits.messages {
+        for _ in 0..self.endpoint.limits.messages {
             let (request, attempt) = self.next_call(response.take())?;
             response = self.finish(attempt, send)?;
 
@@ -161,11 +254,8 @@ impl<T: State> Exchange<'_, T> {
             }
 
             if let Some(header) = header {
-                let (session, position) = *their_goal.get_or_insert((header.from, header.head));
-                let is_delivered = header.receipt >= Some(our_goal) && header.ask.is_none();
-                if is_delivered
-                    && committer.durably(|gossip, _| gossip.has_received(session, position))?
-                {
+                let (_, position) = *their_goal.get_or_insert((header.from, header.head));
+                if header.receipt >= Some(self.goal) && self.is_finished(&header, position)? {
                     return Ok(());
                 }
 
@@ -178,6 +268,18 @@ impl<T: State> Exchange<'_, T> {
             }
         }
         Err(Error::UnstablePeer.into())
+    }
+
+    /// True if no message needs to follow a response that confirms this replica's goal.
+    fn is_finished(&self, response: &Header, their_goal: Position) -> Result<bool, Error> {
+        self.endpoint
+            .committer
+            .durably(|gossip, space| match self.purpose {
+                Purpose::Sync => Ok(response.ask.is_none()
+                    && gossip.has_received(response.from, their_goal)
+                    && !gossip.has_more_for(response)),
+                Purpose::Leave => gossip.handover.bequeath(response, || space.claim(None)),
+            })?
     }
 
     /// Composes the message after a response, or the first one.
@@ -224,11 +326,19 @@ impl<T: State> Exchange<'_, T> {
             }
         };
 
-        let response = self
-            .endpoint
-            .receive(&bytes, Side::Calling, |_, response| response)?;
-        lock(&self.endpoint.responses).insert(self.peer, response.header, 0);
+        let (response, refusal) =
+            self.endpoint
+                .receive(&bytes, Side::Calling, |_, response, refusal| {
+                    (response, refusal)
+                })?;
         self.answered_by(Some(response.header.from));
+
+        let is_leaving =
+            self.purpose == Purpose::Leave && response.header.receipt >= Some(self.goal);
+        if let Some(error) = refusal.filter(|_| !is_leaving) {
+            return Err(error.into());
+        }
+        lock(&self.endpoint.responses).insert(self.peer, response.header, 0);
         Ok(Some(response))
     }
 
@@ -246,6 +356,11 @@ impl<T: State> Exchange<'_, T> {
         if let Some(earlier) = self.session.filter(|earlier| Some(*earlier) != session) {
             let committer = &self.endpoint.committer;
             committer.briefly(|gossip| gossip.end_call(earlier));
+        }
+        if session.is_some()
+            && let Some((_, last)) = lock(&self.endpoint.called).get_mut(self.peer)
+        {
+            *last = session;
         }
         self.session = session;
     }

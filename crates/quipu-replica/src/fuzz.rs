@@ -92,8 +92,7 @@ mod tests {
     use quipu_crdt::{PnCounterMap, wire};
 
     use super::*;
-    use crate::gossip::Gossip;
-    use crate::gossip::tests::respond;
+    use crate::gossip::tests::{gossip, respond};
     use crate::simulation::seeds;
     use crate::turn::Side;
 
@@ -105,12 +104,11 @@ mod tests {
             piece_bytes: 1,
             ..Limits::default()
         };
-        let mut sides =
-            [0, 1].map(|side| Gossip::new(Session(side), None, limits, Counts::default(), 0));
+        let mut sides = [0, 1].map(|side| gossip(side, limits, &Counts::default()));
         let id = ReplicaId::new(NodeName::new("peer"), 1);
         let (mut log, mut tail) = log::create(None, &wire::encode(&Counts::default()));
         for key in ["tea", "milk", "tea", "rum", "salt"] {
-            let add = |counts: &mut Counts| counts.add(id, key.into(), 3);
+            let add = |counts: &mut Counts, _| counts.add(id, key.into(), 3);
             sides[1].update(add, &mut |_| Ok(())).unwrap();
             tail.append(&sides[1].take_unwritten(), &mut log);
         }

@@ -5,6 +5,9 @@
 //! pending write   0x00, a checksum, the digest before the write, the length of the record, the record
 //! ```
 //!
+//! An ID that was handed on may have another name than its replica. Its file has the format number 2, and that name before
+//! the path, filled up with zeros to 16 bytes.
+//!
 //! Numbers have 8 bytes, lowest first. The checksum also covers the incarnation and the digest, so a pending write counts
 //! only once they are written. A file can end without one.
 
@@ -16,6 +19,7 @@ use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Once;
 
+use quipu_crdt::NodeName;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed, xxh3_128};
 
 use crate::error::Error;
@@ -24,7 +28,8 @@ use crate::log::SECTOR_BYTES;
 use crate::storage::{Claim, PendingWrite};
 
 const MAGIC: &[u8] = b"quipu-replica id 1\n";
-const PATH_OFFSET: usize = MAGIC.len() + 16;
+const MAGIC_WITH_NODE: &[u8] = b"quipu-replica id 2\n";
+const NUMBERS_END: usize = MAGIC.len() + 16;
 
 /// The size of a pending write up to the end of its checksum.
 const SEAL_BYTES: usize = 9;
@@ -34,6 +39,8 @@ const MAX_KEPT_BYTES: usize = 4096;
 
 pub(crate) struct IdFile {
     locked: Locked,
+    node: Option<NodeName>,
+    directory: Vec<u8>,
     /// The offset of the pending write.
     path_end: usize,
     /// The size that the file may have.
@@ -56,7 +63,7 @@ impl IdFile {
 
         let mut content = fs::read(path).map_err(at(path))?;
         if content.is_empty() {
-            content = [MAGIC, &[0; 16], directory.as_os_str().as_bytes()].concat();
+            content = encode_header(None, directory.as_os_str().as_bytes());
             if let Err(error) = locked.file.write_all(&content) {
                 let _ = fs::remove_file(path);
                 return Err(at(path)(error));
@@ -66,13 +73,16 @@ impl IdFile {
             if let Some(parent) = real_path.parent() {
                 let _ = File::open(parent).and_then(|parent| parent.sync_all());
             }
-        } else if !content.starts_with(MAGIC) {
+        } else if !content.starts_with(MAGIC) && !content.starts_with(MAGIC_WITH_NODE) {
             return refuse("it is not an ID file; choose another path");
         }
 
+        let (node, directory) = decode_header(&content).unwrap_or_default();
         Ok(Self {
             locked,
-            path_end: PATH_OFFSET + directory_in(&content).map_or(0, <[u8]>::len),
+            node,
+            directory: directory.to_vec(),
+            path_end: encode_header(node, directory).len(),
             bytes: content.len(),
         })
     }
@@ -101,9 +111,10 @@ impl IdFile {
         let mut content = vec![0; self.locked.file.metadata().ok()?.len().try_into().ok()?];
         self.locked.file.read_exact_at(&mut content, 0).ok()?;
 
-        let numbers = content.get(MAGIC.len()..PATH_OFFSET)?;
+        let numbers = content.get(MAGIC.len()..NUMBERS_END)?;
         let mut rest = numbers;
         Some(Claim {
+            node: decode_header(&content)?.0,
             incarnation: take_number(&mut rest)?,
             digest: take_number(&mut rest)?,
             pending: content
@@ -113,6 +124,10 @@ impl IdFile {
     }
 
     pub(crate) fn write(&mut self, claim: &Claim) -> Result<(), Error> {
+        if claim.node != self.node {
+            self.rename(claim.node).map_err(at(&self.locked.path))?;
+        }
+
         let numbers = [claim.incarnation, claim.digest].map(u64::to_le_bytes);
         let numbers = numbers.as_flattened();
 
@@ -131,6 +146,15 @@ impl IdFile {
         } else if self.bytes > self.path_end {
             let _ = file.write_all_at(&[0; SEAL_BYTES], self.path_end as u64);
         }
+    }
+
+    /// Replaces the file's content by one with another node, and without a claim.
+    fn rename(&mut self, node: Option<NodeName>) -> io::Result<()> {
+        let header = encode_header(node, &self.directory);
+        write_durably(&self.locked.file, 0, &header)?;
+        self.locked.file.set_len(header.len() as u64)?;
+        (self.node, self.path_end, self.bytes) = (node, header.len(), header.len());
+        Ok(())
     }
 
     fn write_pending(&mut self, bytes: &[u8]) -> io::Result<()> {
@@ -173,19 +197,38 @@ fn take_number(bytes: &mut &[u8]) -> Option<u64> {
     Some(u64::from_le_bytes(*number))
 }
 
-/// The path in the content of an ID file.
-fn directory_in(content: &[u8]) -> Option<&[u8]> {
-    let rest = content
-        .get(PATH_OFFSET..)
-        .filter(|_| content.starts_with(MAGIC))?;
-    rest.split(|&byte| byte == 0).next()
+/// The content of an ID file without a claim.
+fn encode_header(node: Option<NodeName>, directory: &[u8]) -> Vec<u8> {
+    let Some(node) = node else {
+        return [MAGIC, &[0; 16], directory].concat();
+    };
+    let mut name = node.as_str().as_bytes().to_vec();
+    name.resize(NodeName::MAX_BYTES, 0);
+    [MAGIC_WITH_NODE, &[0; 16], &name, directory].concat()
+}
+
+/// The node and the path in the content of an ID file.
+fn decode_header(content: &[u8]) -> Option<(Option<NodeName>, &[u8])> {
+    fn until_zero(bytes: &[u8]) -> Option<&[u8]> {
+        bytes.split(|&byte| byte == 0).next()
+    }
+
+    let rest = content.get(NUMBERS_END..)?;
+    if !content.starts_with(MAGIC_WITH_NODE) {
+        return content
+            .starts_with(MAGIC)
+            .then_some((None, until_zero(rest)?));
+    }
+    let (name, rest) = rest.split_at_checked(NodeName::MAX_BYTES)?;
+    let node = NodeName::new(str::from_utf8(until_zero(name)?).ok()?);
+    Some((Some(node), until_zero(rest)?))
 }
 
 /// Removes the ID files whose directories are gone. A failure only leaves a small file behind.
 fn remove_orphans(id_files: &Path) {
     for entry in fs::read_dir(id_files).into_iter().flatten().flatten() {
         if let Ok(content) = fs::read(entry.path())
-            && let Some(directory) = directory_in(&content)
+            && let Some((_, directory)) = decode_header(&content)
             && let Ok(false) = fs::exists(OsStr::from_bytes(directory))
         {
             let _ = fs::remove_file(entry.path());
@@ -199,6 +242,7 @@ mod tests {
 
     fn claim(digest: u64, record_bytes: usize) -> Claim {
         Claim {
+            node: (digest % 4 > 1).then(|| NodeName::new("a pod with a long name")),
             incarnation: 7,
             digest,
             pending: Some(PendingWrite {

@@ -6,8 +6,8 @@
 //!
 //! # let directory = tempfile::tempdir()?;
 //! # std::env::set_current_dir(&directory)?;
-//! let paris = Replica::<PnCounterMap<String>>::open("paris.data", "paris")?;
-//! let tokyo = Replica::<PnCounterMap<String>>::open("tokyo.data", "tokyo")?;
+//! let paris = Replica::<PnCounterMap<String>>::open("paris.data", "likes", "paris")?;
+//! let tokyo = Replica::<PnCounterMap<String>>::open("tokyo.data", "likes", "tokyo")?;
 //!
 //! // An update is on disk when it returns.
 //! paris.update(|likes, me| likes.add(me, "post7".into(), 1))?;
@@ -21,11 +21,13 @@
 //! ```
 //!
 //! A [`Replica`] owns its ID, its log, and the record of what each peer lacks. It opens no socket, starts no thread and
-//! needs no async runtime. It runs on Unix. [`ReplicaOptions`] names its data, and a [`ChangeWatcher`] waits for changes.
+//! needs no async runtime. It runs on Unix. [`Replica::leave`] hands its ID on, and a [`ChangeWatcher`] waits for changes.
 //! The example `service` serves likes and carts over HTTP.
 //!
 //! # Guarantees
 //! - A change is durable before a reader or a peer receives it.
+//! - A reader sees whole updates, and a catch-up all at once.
+//! - A replica that refuses a peer's changes still delivers its own.
 //! - Messages may be lost, late or repeated. A damaged one gets an error, and changes nothing.
 //! - A directory may be wiped, copied or restored from a backup. Later changes still count exactly once, and the peers
 //!   send back the earlier ones that they have.
@@ -34,12 +36,13 @@
 //! - The cost of an exchange depends on the changes since the last one. A new peer receives about one copy of the state.
 //!
 //! # Code map
-//! Only `directory.rs`, `id_file.rs` and their `files.rs` do I/O. `simulation.rs` runs all other files with faults, on the
+//! Only `directory.rs`, `id_file.rs` and their `files.rs` do I/O. `simulation/` runs all other files with faults, on the
 //! disk of `memory_disk.rs`.
-//! - `replica.rs`, `options.rs`, `watcher.rs`: the public API. `state.rs`, `error.rs`, `limits.rs`: its vocabulary.
+//! - `replica.rs`, `options.rs`, `watcher.rs`: the public API. `state.rs`, `status.rs`, `error.rs`, `limits.rs`: its vocabulary.
 //! - `commit.rs`: the locks, and the group commit. `draft.rs`: the copy of the state on which an update runs.
 //! - `gossip/`: the protocol and its receipts. `message.rs`: its format. `delta_log.rs`: the recent deltas.
-//! - `catch_up.rs`: a large state in pieces. `turn.rs`: the choice of the one peer that sends them.
+//! - `catch_up.rs`: a large state in pieces. `pieces.rs`: their receiver. `turn.rs`: the choice of the one peer that sends them.
+//! - `refusal.rs`: the end of an exchange whose changes are refused. `handover.rs`: IDs that pass between replicas.
 //! - `exchange.rs`: the calling and the answering side. `transfer.rs`: messages in packets of a limited size.
 //! - `storage.rs`: the order of writes, and the choice of the ID. `log.rs`: the format of the file.
 //! - `dataset.rs`: the name of the data. `cache.rs`, `lock.rs`: bounded tables, and locks.
@@ -58,6 +61,7 @@ mod files;
 #[doc(hidden)]
 pub mod fuzz;
 mod gossip;
+mod handover;
 mod id_file;
 mod limits;
 mod lock;
@@ -65,12 +69,15 @@ mod log;
 mod memory_disk;
 mod message;
 mod options;
+mod pieces;
 #[cfg(test)]
 mod recorded_exchanges;
+mod refusal;
 mod replica;
 #[cfg(test)]
 mod simulation;
 mod state;
+mod status;
 mod storage;
 mod transfer;
 mod turn;
@@ -81,4 +88,5 @@ pub use limits::MAX_PACKET_BYTES;
 pub use options::ReplicaOptions;
 pub use replica::Replica;
 pub use state::State;
+pub use status::{PeerStatus, Status};
 pub use watcher::ChangeWatcher;

@@ -28,6 +28,9 @@ const NAMED: u8 = 2;
 const MARK: u8 = 0xff;
 const HEADER_BYTES: usize = 25;
 
+/// The most space that the length of a list or of a byte string takes.
+pub(crate) const MAX_LENGTH_BYTES: usize = 10;
+
 /// A disk writes a sector entirely or not at all.
 pub(crate) const SECTOR_BYTES: usize = 512;
 
@@ -88,7 +91,6 @@ impl Tail {
 
 /// The most space that a state of this size takes, even in a record of its own.
 pub(crate) const fn max_record_bytes(state_bytes: usize) -> usize {
-    const MAX_LENGTH_BYTES: usize = 10;
     HEADER_BYTES + 2 * MAX_LENGTH_BYTES + state_bytes + 1
 }
 

@@ -1,16 +1,17 @@
 //! The format of messages. Requests and replies have the same one.
 //!
 //! A message is a [`Base`] and an [`Extension`], as postcard writes them. The first message to a peer is a *greeting*: it
-//! only asks who answers, and has no extension.
+//! only asks who answers, and has no extension. Between two replicas of format 3, [`Notes`] and a [`Gift`] follow.
 
+use quipu_crdt::ReplicaId;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use crate::delta_log::{Position, Session};
 use crate::error::Error;
 
-/// The format of messages.
-const FORMAT: u8 = 2;
+/// The oldest format of messages that is supported.
+const OLDEST_FORMAT: u8 = 2;
 
 /// The bits of [`Base::number`] below the sender's newest format.
 const NUMBER_BITS: u32 = 56;
@@ -23,6 +24,7 @@ pub(crate) struct Message<'a> {
     pub(crate) changes: &'a [u8],
     /// The version that [`Ask::CatchUp`] announces.
     pub(crate) version: &'a [u8],
+    pub(crate) gift: Option<Gift>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -38,6 +40,33 @@ pub(crate) struct Header {
     pub(crate) head: Position,
     pub(crate) offer: Offer,
     pub(crate) ask: Option<Ask>,
+    /// The sender's newest format.
+    pub(crate) format: u8,
+    pub(crate) notes: Notes,
+}
+
+/// The part of a header that format 3 has added. A message without it has the default.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Notes {
+    /// The Unix time in milliseconds at which the sender's newest default was written, or 0 if that was long ago.
+    pub(crate) defaults_written: u64,
+    pub(crate) ids: IdNotes,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct IdNotes {
+    /// The number under which the sender accepts one gift from the receiver. Each new one is larger.
+    pub(crate) nonce: Option<u64>,
+    /// The sender has not written yet, and asks for a spare ID.
+    pub(crate) needs_id: bool,
+    pub(crate) has_spare: bool,
+}
+
+/// IDs that the sender has given up for good.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Gift {
+    pub(crate) nonce: u64,
+    pub(crate) ids: Vec<ReplicaId>,
 }
 
 /// The part of a message that is about the sender's changes.
@@ -58,7 +87,7 @@ pub(crate) enum Offer {
 pub(crate) enum Ask {
     /// The message has the sender's version, from which a catch-up starts.
     CatchUp,
-    /// The sender has stored this piece.
+    /// The sender has kept this piece.
     PieceAfter(u64),
 }
 
@@ -103,19 +132,29 @@ impl Header {
 
 impl<'a> Message<'a> {
     pub(crate) fn decode(bytes: &'a [u8]) -> Result<Self, Error> {
-        let (base, rest) =
+        let (base, mut rest) =
             postcard::take_from_bytes::<Base>(bytes).map_err(|_| Error::Malformed)?;
-        if base.number >> NUMBER_BITS < u64::from(FORMAT) {
+        if base.number >> NUMBER_BITS < u64::from(OLDEST_FORMAT) {
             return Err(Error::OutdatedPeer);
         }
         if rest.is_empty() {
             return Ok(Self::greeting(&base));
         }
 
-        match postcard::take_from_bytes(rest) {
-            Ok((extension, [])) if base.to.is_some() => Ok(Self::of(&base, &extension)),
-            _ => Err(Error::Malformed),
+        let mut message = match postcard::take_from_bytes(rest) {
+            Ok((extension, after)) if base.to.is_some() => {
+                rest = after;
+                Self::of(&base, &extension)
+            }
+            _ => return Err(Error::Malformed),
+        };
+        if !rest.is_empty() {
+            let Ok(((notes, gift), [])) = postcard::take_from_bytes(rest) else {
+                return Err(Error::Malformed);
+            };
+            (message.header.notes, message.gift) = (notes, gift);
         }
+        Ok(message)
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
@@ -124,7 +163,7 @@ impl<'a> Message<'a> {
         let base = Base {
             from: header.from,
             to: header.to,
-            number: u64::from(FORMAT) << NUMBER_BITS | header.number,
+            number: u64::from(header.format) << NUMBER_BITS | header.number,
             receipt: header.receipt,
             head: header.head,
             changes: has_changes.then_some(Bytes::new(self.changes)),
@@ -139,7 +178,11 @@ impl<'a> Message<'a> {
                 offer: header.offer,
                 ask: header.ask,
             };
-            postcard::to_vec(&(base, extension))
+            if header.notes == Notes::default() && self.gift.is_none() {
+                postcard::to_vec(&(base, extension))
+            } else {
+                postcard::to_vec(&(base, extension, header.notes, &self.gift))
+            }
         };
         encoded.expect("numbers and bytes are always written")
     }
@@ -171,10 +214,13 @@ impl<'a> Message<'a> {
                 head: base.head,
                 offer: extension.offer,
                 ask: extension.ask,
+                format: base.number.to_be_bytes()[0],
+                notes: Notes::default(),
             },
             dataset: extension.dataset,
             changes: base.changes.map_or(&[], |bytes| bytes),
             version: base.version.map_or(&[], |bytes| bytes),
+            gift: None,
         }
     }
 }

@@ -25,7 +25,7 @@ pub struct ReplicaOptions {
 }
 
 impl ReplicaOptions {
-    /// Returns the options of [`Replica::open`](crate::Replica::open).
+    /// Returns the default options. They still need a [`dataset`](Self::dataset).
     pub fn new() -> Self {
         Self::default()
     }
@@ -33,13 +33,13 @@ impl ReplicaOptions {
     /// Names the set of data that all peers share, such as `"shop"`. The replica refuses a directory or a peer with
     /// another name, so that a wrong path or address cannot merge two services.
     ///
-    /// A directory without a name gets this one, and keeps it for good.
+    /// The name is required. A directory without one, as release 0.1.8 allowed, gets this one for good.
     pub fn dataset(&mut self, name: &str) -> &mut Self {
         self.dataset.name = Some(name.into());
         self
     }
 
-    /// Chooses whether a replica with a [name](Self::dataset) synchronizes with peers that have none.
+    /// Chooses whether the replica synchronizes with peers of release 0.1.8 that have no [name](Self::dataset) for their data.
     ///
     /// By default, it does so only if its directory was in use before it got the name. A rolling deploy can therefore
     /// introduce a name. Pass `false` once all peers have it.

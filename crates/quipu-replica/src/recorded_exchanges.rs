@@ -1,6 +1,6 @@
-//! The packets of two exchanges, as release 0.1.8 has recorded them.
+//! The packets of some exchanges, as the first release of each format has recorded them.
 //!
-//! The exchanges are deterministic. If today's replicas send the same bytes, either side can be of either release.
+//! Each line of a recording has a request and its reply, in hexadecimal.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -8,9 +8,14 @@ use std::time::Duration;
 use quipu_crdt::{NodeName, PnCounterMap, ReplicaId};
 
 use crate::dataset::Dataset;
+use crate::exchange::Purpose;
+use crate::gossip::tests::{gossip, respond};
 use crate::limits::Limits;
 use crate::memory_disk::MemoryDisk;
+use crate::message::Message;
 use crate::replica::Replica;
+use crate::transfer::{Accepted, Responder};
+use crate::turn::Side;
 
 type Counts = Replica<PnCounterMap<u32>>;
 
@@ -40,7 +45,7 @@ fn add(replica: &Counts, key: u32, amount: i64) {
 }
 
 /// Runs an exchange. Returns a line for each request and its reply, in hexadecimal.
-fn exchange(caller: &Counts, peer: &Counts) -> String {
+fn exchange(caller: &Counts, peer: &Counts, purpose: Purpose) -> String {
     let mut lines = String::new();
     let send = |request: &[u8]| {
         peer.answer(request).inspect(|reply| {
@@ -52,29 +57,52 @@ fn exchange(caller: &Counts, peer: &Counts) -> String {
             }
         })
     };
-    caller.sync_with("peer", send).unwrap();
+    match purpose {
+        Purpose::Sync => caller.sync_with("peer", send).unwrap(),
+        Purpose::Leave => caller.leave("peer", send).unwrap(),
+    }
     lines
 }
 
-/// The first exchange has a greeting and a catch-up in each direction. The second one has a delta in each direction.
+/// The caller has added 1 to each key, sent a catch-up in pieces, and then sent one more increment.
 #[test]
-fn both_sides_send_the_recorded_packets() {
-    let paris = open("paris", 1);
-    let tokyo = open("tokyo", 2);
+fn the_requests_of_format_2_are_read_and_written_as_recorded() {
+    let mut responder = Responder::new(usize::MAX);
+    let mut peer = gossip(2, Limits::default(), &PnCounterMap::<u32>::new());
+
+    for line in include_str!("../tests/replica/released/format-2.exchanges").lines() {
+        let (hex, _) = line.split_once(' ').unwrap();
+        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+        let request: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
+
+        if let Accepted::Message(bytes) = responder.accept(&request).unwrap() {
+            let mut message = Message::decode(&bytes).unwrap();
+            assert_eq!(message.encode(), *bytes);
+
+            // The receipt is for changes that only the recorded peer has made.
+            message.header.receipt = None;
+            respond(&mut peer, &message.encode(), Side::Answering);
+        }
+    }
+    assert_eq!([0, KEYS - 1].map(|key| peer.state().get(&key)), [2, 1]);
+}
+
+/// One replica leaves, and a new one inherits its ID. If today's replicas send the same bytes, either side can be of any release
+/// with format 3.
+#[test]
+fn an_id_is_handed_on_in_the_recorded_packets() {
+    let [paris, tokyo, lima] =
+        [("paris", 1), ("tokyo", 2), ("lima", 3)].map(|(name, id)| open(name, id));
     for key in 0..KEYS {
         add(&paris, key, 1);
         add(&tokyo, key, 10);
     }
-    let mut packets = exchange(&paris, &tokyo);
 
-    add(&paris, 0, 1);
-    add(&tokyo, 0, 10);
-    packets += &exchange(&paris, &tokyo);
-
-    let recorded = include_str!("../tests/replica/released/format-2.exchanges");
-    assert_eq!(packets, recorded);
-    for replica in [paris, tokyo] {
-        let counts = replica.read(|counts| (counts.get(&0), counts.get(&(KEYS - 1))));
-        assert_eq!(counts.unwrap(), (22, 11));
-    }
+    let packets =
+        exchange(&paris, &tokyo, Purpose::Leave) + &exchange(&lima, &tokyo, Purpose::Sync);
+    assert_eq!(
+        packets,
+        include_str!("../tests/replica/released/format-3.exchanges")
+    );
+    assert_eq!(lima.id(), paris.id());
 }

@@ -4,18 +4,21 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-use quipu_crdt::{NodeName, ReplicaId, fresh_replica_id};
+use quipu_crdt::{ReplicaId, fresh_replica_id};
 
 use crate::commit::Committer;
 use crate::dataset::Dataset;
 use crate::delta_log::Session;
 use crate::directory::Directory;
 use crate::error::{CallError, Error};
-use crate::exchange::Endpoint;
+use crate::exchange::{Endpoint, Purpose};
 use crate::gossip::Gossip;
+use crate::handover::Handover;
 use crate::limits::Limits;
+use crate::lock::lock;
 use crate::options::ReplicaOptions;
 use crate::state::State;
+use crate::status::Status;
 use crate::storage::{Disk, Storage};
 use crate::watcher::ChangeWatcher;
 
@@ -28,7 +31,6 @@ const USUAL_DELTA_BYTES: usize = 1024;
 /// Calls wait for the disk, so async code should make them in Tokio's `spawn_blocking` or `block_in_place`.
 #[derive(Clone)]
 pub struct Replica<T> {
-    id: ReplicaId,
     endpoint: Arc<Endpoint<T>>,
 }
 
@@ -36,12 +38,16 @@ impl ReplicaOptions {
     /// Opens a replica with these options, as [`Replica::open`] describes.
     ///
     /// # Errors
-    /// Those of [`Replica::open`].
+    /// [`Error::NoDataset`], or those of [`Replica::open`].
     pub fn open<T: State>(
         &self,
         directory: impl AsRef<Path>,
         name: &str,
     ) -> Result<Replica<T>, Error> {
+        if self.dataset.name.is_none() {
+            return Err(Error::NoDataset);
+        }
+
         let directory = Directory::open(directory.as_ref(), self.id_file.as_deref())?;
         Replica::on_disk(
             Box::new(directory),
@@ -53,23 +59,21 @@ impl ReplicaOptions {
 }
 
 impl<T: State> Replica<T> {
-    /// Opens the replica in a directory, which is created if it is missing. `name` becomes a part of its ID.
+    /// Opens the replica in a directory, which is created if it is missing. `dataset` [names the data](ReplicaOptions::dataset)
+    /// that all peers share. `name` becomes a part of a new ID.
     ///
     /// The replica keeps its last ID only if its log is provably the one that it last wrote. The proof is a small
     /// *ID file* in `/dev/shm`, which no backup includes. After a reboot, in a new container and on systems other than
     /// Linux, the replica takes a new ID. That is always safe, but each ID that writes adds entries to the state.
-    /// [`ReplicaOptions::id_file`] avoids this.
-    ///
-    /// A replica that is opened this way merges with any peer whose data it can read. A service should
-    /// [name its data](ReplicaOptions::dataset) instead.
+    /// A replica that ends with [`leave`](Self::leave) avoids this.
     ///
     /// An existing directory opens even on a full or read-only disk. Updates then fail until it can be written.
     ///
     /// # Errors
     /// [`Error::Locked`], [`Error::Damaged`], [`Error::OtherDataset`], [`Error::WrongType`], [`Error::UnknownField`],
-    /// [`Error::UnknownFormat`] or [`Error::Io`]. A last write that a crash has torn is no error.
-    pub fn open(directory: impl AsRef<Path>, name: &str) -> Result<Self, Error> {
-        ReplicaOptions::new().open(directory, name)
+    /// [`Error::UnknownVariant`], [`Error::UnknownFormat`] or [`Error::Io`]. A last write that a crash has torn is no error.
+    pub fn open(directory: impl AsRef<Path>, dataset: &str, name: &str) -> Result<Self, Error> {
+        ReplicaOptions::new().dataset(dataset).open(directory, name)
     }
 
     /// Opens a replica. The incarnation of `fresh_id` must be new among all replicas.
@@ -79,21 +83,21 @@ impl<T: State> Replica<T> {
         dataset: Dataset,
         limits: Limits,
     ) -> Result<Self, Error> {
-        let (storage, state) = Storage::open(disk, fresh_id, &dataset, limits.compaction_bytes)?;
-        let id = storage.id();
+        let (storage, state, id) =
+            Storage::open(disk, fresh_id, &dataset, limits.compaction_bytes)?;
         let dataset = dataset.with_defaults_of(storage.label());
 
         let session = Session(fresh_id.incarnation);
         let gossip = Gossip::new(
             session,
+            Handover::new(id, id != fresh_id, limits.peers),
             dataset.name.clone(),
             limits,
             state,
             storage.bytes(),
         );
-        let endpoint = Endpoint::new(Committer::new(gossip, storage), dataset, limits);
+        let endpoint = Endpoint::new(Committer::new(gossip, storage), id, dataset, limits);
         Ok(Self {
-            id,
             endpoint: Arc::new(endpoint),
         })
     }
@@ -107,7 +111,7 @@ impl<T: State> Replica<T> {
     /// use quipu_crdt::{Overflow, PnCounterMap};
     ///
     /// # let directory = tempfile::tempdir()?;
-    /// let votes = quipu_replica::Replica::<PnCounterMap<String>>::open(&directory, "paris")?;
+    /// let votes = quipu_replica::Replica::<PnCounterMap<String>>::open(&directory, "shop", "paris")?;
     /// let coffee = votes.update(|votes, me| {
     ///     votes.add(me, "tea".into(), -1)?;
     ///     votes.add(me, "coffee".into(), 1)?;
@@ -123,29 +127,28 @@ impl<T: State> Replica<T> {
     /// use std::convert::Infallible;
     ///
     /// # let directory = tempfile::tempdir()?;
-    /// let tags = quipu_replica::Replica::<quipu_crdt::OrSetState<String>>::open(&directory, "paris")?;
+    /// let tags = quipu_replica::Replica::<quipu_crdt::OrSetState<String>>::open(&directory, "shop", "paris")?;
     /// tags.update(|tags, me| Ok::<_, Infallible>(tags.remove(me, "tea")))?;
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
     /// # Errors
-    /// An error or a panic of the closure undoes all its changes, and the next update then copies the whole state. So do
-    /// [`Error::Unwritable`], [`Error::Unreadable`] and [`Error::Overwritten`].
+    /// An error or a panic of the closure undoes all its changes. So do [`Error::Unwritable`], [`Error::Unreadable`] and
+    /// [`Error::Overwritten`]. After [`leave`](Self::leave), updates fail with [`Error::Left`].
     ///
     /// On a full disk, the update fails with [`Error::Io`] and changes nothing. After any other error, the replica has
     /// [stopped](Error::Stopped), and the change may or may not be stored.
     ///
     /// # Cost
-    /// An update costs what it changes. Only a standard `BTreeMap` cannot record its changes, so each update visits its keys.
+    /// An update costs what it changes, even if its closure returns an error. Only a standard `BTreeMap` cannot record its changes,
+    /// so each update visits its keys.
     pub fn update<R, E>(
         &self,
         change: impl FnOnce(&mut T, ReplicaId) -> Result<R, E>,
     ) -> Result<R, CallError<E>> {
         self.endpoint.committer.durably(|gossip, space| {
             space.ensure(USUAL_DELTA_BYTES)?;
-            gossip.update(|state| change(state, self.id), &mut |bytes| {
-                space.reserve(bytes)
-            })
+            gossip.update(change, &mut |bytes| space.reserve(bytes))
         })?
     }
 
@@ -173,7 +176,8 @@ impl<T: State> Replica<T> {
     /// usually runs once, and no lock is held meanwhile. `peer` is any name that you always use for this peer, such as
     /// its URL. A wrong name costs only time.
     ///
-    /// A side that is far behind catches up in pieces, from one peer at a time. Its other exchanges wait meanwhile.
+    /// A side that is far behind catches up in pieces, from one peer at a time. Its other exchanges wait meanwhile, and
+    /// its readers see all pieces at once. A side that refuses the other's changes first delivers its own, and then fails.
     ///
     /// # Errors
     /// The error of `send`, those of [`answer`](Self::answer) for a bad reply, or [`Error::UnstablePeer`]. Calling again
@@ -183,7 +187,48 @@ impl<T: State> Replica<T> {
         peer: &str,
         send: impl FnMut(&[u8]) -> Result<B, E>,
     ) -> Result<(), CallError<E>> {
-        self.endpoint.sync_with(NodeName::new(peer), send)
+        self.endpoint.call(peer, Purpose::Sync, send)
+    }
+
+    /// Stops taking updates, sends all changes to a peer, and gives it this replica's IDs. Call it before the replica ends.
+    ///
+    /// The peer keeps the IDs for new replicas, which continue under them. So the state does not grow when replicas are
+    /// replaced, and the rights in a `BoundedCounter` stay in use. The arguments are those of [`sync_with`](Self::sync_with).
+    ///
+    /// ```
+    /// use quipu_crdt::GCounter;
+    /// use quipu_replica::Replica;
+    ///
+    /// # let directory = tempfile::tempdir()?;
+    /// let open = |name: &str| Replica::<GCounter>::open(directory.path().join(name), "visits", name);
+    /// let (old, peer) = (open("old")?, open("peer")?);
+    /// old.update(|visits, me| visits.increment(me, 1))?;
+    /// peer.update(|visits, me| visits.increment(me, 1))?;
+    /// old.leave("peer", |request| peer.answer(request))?;
+    ///
+    /// let new = open("new")?;
+    /// new.sync_with("peer", |request| peer.answer(request))?;
+    /// assert_eq!(new.id(), old.id());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    /// Those of [`sync_with`](Self::sync_with), or [`Error::NoHeir`]. Call it again, with the same peer or another one.
+    /// Updates stay refused until the replica is opened again.
+    pub fn leave<B: AsRef<[u8]>, E>(
+        &self,
+        peer: &str,
+        send: impl FnMut(&[u8]) -> Result<B, E>,
+    ) -> Result<(), CallError<E>> {
+        self.endpoint.call(peer, Purpose::Leave, send)
+    }
+
+    /// Returns whether this replica has caught up, and what each peer lacks.
+    ///
+    /// # Errors
+    /// The call fails only if the replica has [stopped](Error::Stopped).
+    pub fn status(&self) -> Result<Status, Error> {
+        self.endpoint.status()
     }
 
     /// Answers a request of a peer's [`sync_with`](Self::sync_with).
@@ -191,23 +236,26 @@ impl<T: State> Replica<T> {
     /// **Authenticate the caller first.** A peer can read and change the whole state.
     ///
     /// # Errors
-    /// [`Error::Malformed`], [`Error::TooLarge`], [`Error::OtherDataset`], [`Error::WrongType`], [`Error::UnknownField`],
-    /// [`Error::UnknownFormat`] or [`Error::OutdatedPeer`] for a bad request, which changes nothing. The call also fails if the
-    /// disk has no room for the peer's changes, or if the replica has [stopped](Error::Stopped).
+    /// [`Error::Malformed`], [`Error::TooLarge`], [`Error::OtherDataset`], [`Error::WrongType`], [`Error::UnknownFormat`] or
+    /// [`Error::OutdatedPeer`] for a bad request, which changes nothing. The call also fails if the replica has
+    /// [stopped](Error::Stopped).
+    ///
+    /// The peer's changes are refused with [`Error::UnknownField`] or [`Error::UnknownVariant`], or with [`Error::Io`] if the
+    /// disk has no room. That error comes only after the peer has received this replica's changes.
     pub fn answer(&self, request: &[u8]) -> Result<Vec<u8>, Error> {
         self.endpoint.answer(request)
     }
 
-    /// The ID under which this replica writes. It may be another one after the next [`open`](Self::open).
+    /// The ID under which this replica writes. Until its first update, it may [inherit](Self::leave) another one.
     pub fn id(&self) -> ReplicaId {
-        self.id
+        *lock(&self.endpoint.id)
     }
 }
 
 impl<T> fmt::Debug for Replica<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Replica")
-            .field("id", &self.id)
+            .field("id", &*lock(&self.endpoint.id))
             .finish_non_exhaustive()
     }
 }
@@ -218,7 +266,7 @@ mod tests {
     use std::thread;
     use std::time::Duration;
 
-    use quipu_crdt::GCounter;
+    use quipu_crdt::{GCounter, NodeName};
 
     use super::*;
     use crate::memory_disk::MemoryDisk;

@@ -2,7 +2,7 @@
 
 use quipu_crdt::Versioned;
 use quipu_crdt::wire::lossless::{self, Refusal};
-use quipu_crdt::wire::{self, Encoded};
+use quipu_crdt::wire::{self, DecodeError, Encoded};
 
 use crate::error::Error;
 
@@ -25,6 +25,9 @@ impl<T: State> Delta<T> {
         match lossless::decode(&bytes) {
             Ok(value) => Ok(Self { value, bytes }),
             Err(Refusal::Undecodable(error)) => Err(Error::Unreadable(error)),
+            Err(Refusal::UnknownVariant(_)) => Err(Error::Unreadable(DecodeError::Malformed {
+                at: bytes.len(),
+            })),
             // The type writes a field that it does not read. The next start would take it for that of a later release.
             Err(Refusal::UnknownField(_)) => {
                 let value = wire::decode(&bytes).map_err(Error::Unreadable)?;
@@ -47,6 +50,7 @@ pub(crate) fn decode_whole<T: State>(bytes: &[u8]) -> Result<T, Error> {
     lossless::decode(bytes).map_err(|refusal| match refusal {
         Refusal::Undecodable(error) => Error::WrongType(error),
         Refusal::UnknownField(name) => Error::UnknownField(name),
+        Refusal::UnknownVariant(name) => Error::UnknownVariant(name),
     })
 }
 

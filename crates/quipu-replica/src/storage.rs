@@ -8,7 +8,7 @@
 //! exists. To survive a crash between the two, the claim also holds the [`PendingWrite`], which the next start completes.
 //! It would not be safe to accept the older log without that write, because a copy of the directory may have it.
 
-use quipu_crdt::{ReplicaId, wire};
+use quipu_crdt::{NodeName, ReplicaId, wire};
 
 use crate::dataset::{Dataset, Label};
 use crate::error::Error;
@@ -51,9 +51,11 @@ pub(crate) trait Disk: Send {
     fn settle_claim(&mut self);
 }
 
-/// The fact that the log with this digest has all changes of this incarnation.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The fact that the log with this digest has all changes of this incarnation. The default names no log.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Claim {
+    /// The node of an ID that was handed on, unless that is the replica's own name.
+    pub(crate) node: Option<NodeName>,
     pub(crate) incarnation: u64,
     pub(crate) digest: u64,
     pub(crate) pending: Option<PendingWrite>,
@@ -67,10 +69,12 @@ pub(crate) struct PendingWrite {
     pub(crate) record: Vec<u8>,
 }
 
-/// An open log. It must not be used after an error of [`Storage::append`] or [`Storage::compact`].
+/// An open log. It must not be used after an error of [`Storage::append`], [`Storage::compact`] or [`Storage::change_id`].
 pub(crate) struct Storage {
     disk: Box<dyn Disk>,
-    id: ReplicaId,
+    name: NodeName,
+    /// Missing once the replica has given its ID away.
+    id: Option<ReplicaId>,
     label: Option<Label>,
     tail: Tail,
     /// The size of the file, with the zeros after the last record.
@@ -90,14 +94,14 @@ struct Recovery {
 }
 
 impl Storage {
-    /// Loads the state. The replica takes `fresh_id` unless its last one is safe. An existing log needs no free space,
-    /// and need not be writable yet.
+    /// Returns the log, its state and the replica's ID. The replica takes `fresh_id` unless its last one is safe. An existing
+    /// log needs no free space, and need not be writable yet.
     pub(crate) fn open<T: State>(
         mut disk: Box<dyn Disk>,
         fresh_id: ReplicaId,
         dataset: &Dataset,
         compaction_bytes: usize,
-    ) -> Result<(Self, T), Error> {
+    ) -> Result<(Self, T, ReplicaId), Error> {
         let (mut bytes, claim) = match disk.read_log()? {
             Some(bytes) => (bytes, disk.read_claim()),
             None => (create_empty::<T>(&mut *disk, dataset)?, None),
@@ -108,9 +112,13 @@ impl Storage {
         let file_bytes = bytes.len();
 
         let mut tail = found;
-        let incarnation = match claim {
-            Some(claim) if claim.digest == found.digest => claim.incarnation,
+        let id_of = |node: Option<_>, incarnation| {
+            ReplicaId::new(node.unwrap_or(fresh_id.node), incarnation)
+        };
+        let id = match claim {
+            Some(claim) if claim.digest == found.digest => id_of(claim.node, claim.incarnation),
             Some(Claim {
+                node,
                 incarnation,
                 pending: Some(pending),
                 ..
@@ -118,16 +126,17 @@ impl Storage {
                 bytes.truncate(found.end);
                 bytes.extend(pending.record);
                 tail = log::replay_more(&bytes, found, &mut state)?;
-                incarnation
+                id_of(node, incarnation)
             }
-            _ => fresh_id.incarnation,
+            _ => fresh_id,
         };
 
         let last_record = bytes[tail.last_offset.max(tail.snapshot_end)..tail.end].to_vec();
         drop(bytes);
         let mut storage = Self {
             disk,
-            id: ReplicaId::new(fresh_id.node, incarnation),
+            name: fresh_id.node,
+            id: Some(id),
             label,
             tail,
             file_bytes,
@@ -144,7 +153,7 @@ impl Storage {
                 storage.compact(&wire::encode(&state))?;
             }
         }
-        Ok((storage, state))
+        Ok((storage, state, id))
     }
 
     /// Makes room for records of this size. Returns the room that there is. A failure loses nothing.
@@ -201,6 +210,13 @@ impl Storage {
         Ok(())
     }
 
+    /// Claims the log for another ID, or for none. [`Storage::reserve`] must have succeeded before.
+    pub(crate) fn change_id(&mut self, id: Option<ReplicaId>) -> Result<(), Error> {
+        self.check_has(self.tail)?;
+        self.id = id;
+        self.disk.write_claim(&self.claim(None))
+    }
+
     /// Frees the space after the last record.
     pub(crate) fn close(mut self) -> Result<(), Error> {
         if self.recovery.is_some() {
@@ -208,10 +224,6 @@ impl Storage {
         }
         self.check_has(self.tail)?;
         self.disk.truncate_log(self.tail.end)
-    }
-
-    pub(crate) fn id(&self) -> ReplicaId {
-        self.id
     }
 
     pub(crate) fn label(&self) -> Option<&Label> {
@@ -249,6 +261,10 @@ impl Storage {
 
     /// Claims the log that the current write makes of the one `before` it. Returns the record.
     fn write_claim(&mut self, before: Tail, record: Vec<u8>) -> Result<Vec<u8>, Error> {
+        if self.id.is_none() {
+            return Ok(record);
+        }
+
         let digest = before.digest;
         let claim = self.claim(Some(PendingWrite { digest, record }));
         self.disk.write_claim(&claim)?;
@@ -259,11 +275,12 @@ impl Storage {
     }
 
     fn claim(&self, pending: Option<PendingWrite>) -> Claim {
-        Claim {
-            incarnation: self.id.incarnation,
+        self.id.map_or_else(Claim::default, |id| Claim {
+            node: (id.node != self.name).then_some(id.node),
+            incarnation: id.incarnation,
             digest: self.tail.digest,
             pending,
-        }
+        })
     }
 
     fn spare_bytes(&self) -> usize {

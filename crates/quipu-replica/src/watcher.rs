@@ -16,7 +16,7 @@ use crate::lock::lock;
 /// use std::time::Duration;
 ///
 /// # let directory = tempfile::tempdir()?;
-/// let visits = quipu_replica::Replica::<quipu_crdt::GCounter>::open(&directory, "paris")?;
+/// let visits = quipu_replica::Replica::<quipu_crdt::GCounter>::open(&directory, "visits", "paris")?;
 /// let mut changes = visits.watch();
 ///
 /// visits.update(|visits, me| visits.increment(me, 1))?;

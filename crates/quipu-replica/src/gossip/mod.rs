@@ -14,25 +14,32 @@
 //!                   paris ◀── tokyo    new deltas, and a receipt
 //! ```
 //!
-//! The same messages carry the other direction.
+//! The same messages carry the other direction. This file composes them, and `receiving.rs` handles them.
 //!
 //! A receipt holds between two [`Session`]s, and is never stored. A directory can lose changes only between sessions,
 //! so a receipt stays true however late it arrives, and whichever side is wiped, copied or restored.
 //!
 //! *Source:* Almeida, Shoker and Baquero, *Delta State Replicated Data Types*, 2018, for the numbered deltas.
 
+mod receiving;
+
 use std::mem;
 
-use quipu_crdt::wire;
+use quipu_crdt::{ReplicaId, wire};
 
+pub(crate) use self::receiving::{Content, Received};
 use crate::cache::Cache;
 use crate::catch_up::{CatchUp, Parcel};
 use crate::delta_log::{DeltaLog, Position, Session};
 use crate::draft::Draft;
 use crate::error::{CallError, Error};
-use crate::limits::{Limits, MAX_MESSAGE_BYTES, MAX_TRANSFERS};
-use crate::message::{Ask, Header, Message, Offer};
+use crate::handover::Handover;
+use crate::limits::{FORMAT, Limits, MAX_MESSAGE_BYTES, MAX_TRANSFERS};
+use crate::message::{Ask, Header, Message, Notes, Offer};
+use crate::pieces::Pieces;
+use crate::refusal::Refusals;
 use crate::state::{Delta, State, encode_changes};
+use crate::status::PeerStatus;
 use crate::turn::{Route, Side, Turn};
 
 /// Reserves disk space for a delta of this size. A delta is applied only after that has succeeded.
@@ -59,6 +66,8 @@ struct Receipts {
     delivered: Option<Position>,
     /// The number of the last piece that came from the peer.
     piece: Option<u64>,
+    /// The peer's newest position that is known here.
+    announced: Option<Position>,
 }
 
 /// A replica without its disk. No result may leave the process before [`Gossip::head`] is durable.
@@ -77,13 +86,26 @@ pub(crate) struct Gossip<T> {
     needs_snapshot: bool,
     receipts: Cache<Session, Receipts>,
     catch_ups: Cache<Session, CatchUp<T>>,
+    pieces: Pieces<T>,
     turn: Turn,
+    refusals: Refusals,
     messages: u64,
+    is_caught_up: bool,
+    pub(crate) handover: Handover,
+    /// True if the state may have tombstones that this replica should drop.
+    needs_sweep: bool,
+    /// The events of each peer that are not due yet. A catch-up after a restart brings them again.
+    early: Cache<Session, T>,
+    /// See [`Notes::defaults_written`]. A replica that has all of a peer's state takes the earlier of their times.
+    defaults_written: u64,
+    /// The position after the last removal of a peer's default.
+    defended: Position,
 }
 
 impl<T: State> Gossip<T> {
     pub(crate) fn new(
         session: Session,
+        handover: Handover,
         dataset: Option<String>,
         limits: Limits,
         state: T,
@@ -93,6 +115,7 @@ impl<T: State> Gossip<T> {
             session,
             dataset,
             limits,
+            defaults_written: if state.is_bottom() { u64::MAX } else { 0 },
             state,
             state_bytes,
             draft: Draft::default(),
@@ -101,18 +124,26 @@ impl<T: State> Gossip<T> {
             needs_snapshot: false,
             receipts: Cache::new(limits.peers, 0),
             catch_ups: Cache::new(MAX_TRANSFERS, MAX_MESSAGE_BYTES),
+            pieces: Pieces::new(limits.senders),
             turn: Turn::new(),
+            refusals: Refusals::new(limits.peers),
             messages: 0,
+            is_caught_up: false,
+            needs_sweep: !handover.needs_id(),
+            handover,
+            early: Cache::new(limits.peers, MAX_MESSAGE_BYTES),
+            defended: Position::default(),
         }
     }
 
     /// Makes a local change, as [`Draft::run`] describes.
     pub(crate) fn update<R, E>(
         &mut self,
-        change: impl FnOnce(&mut T) -> Result<R, E>,
+        change: impl FnOnce(&mut T, ReplicaId) -> Result<R, E>,
         reserve: &mut Reserve,
     ) -> Result<R, CallError<E>> {
-        let (result, update) = self.draft.run(&self.state, change)?;
+        let id = self.handover.writer()?;
+        let (result, update) = self.draft.run(&self.state, |state| change(state, id))?;
         if update.delta.value.is_bottom() && update.trimmed.is_none() {
             return Ok(result);
         }
@@ -124,60 +155,14 @@ impl<T: State> Gossip<T> {
             self.recent.clear();
             self.catch_ups.clear();
         }
-        self.recent.append(self.session, Some(&update.delta.bytes));
-        self.apply(update.delta);
+        if self.state.defend_defaults(&update.delta.value).is_some() {
+            self.defaults_written = (self.limits.clock)().as_millis().try_into().unwrap_or(0);
+        }
+        self.handover.record_write();
+
+        let changes = self.apply(update.delta);
+        self.drop_tombstones(&self.spent_tombstones(&changes), reserve);
         Ok(result)
-    }
-
-    /// True if the changes of a message are meant for this session, and it has not received them yet.
-    pub(crate) fn lacks_changes_of(&self, message: &Header) -> bool {
-        let receipts = self.receipts_of(message.from);
-        match message.offer {
-            _ if !self.is_addressed(message) => false,
-            Offer::Changes { up_to } => receipts.received < Some(up_to),
-            Offer::Piece { number } => receipts.piece != Some(number),
-            Offer::NeedsVersion { .. } | Offer::Later => true,
-        }
-    }
-
-    /// Joins the changes of a message, and records its receipt. An error changes nothing.
-    ///
-    /// `changes` may be missing only if there are none, or if [`Gossip::lacks_changes_of`] has returned false.
-    pub(crate) fn receive(
-        &mut self,
-        message: &Header,
-        changes: Option<Delta<T>>,
-        side: Side,
-        reserve: &mut Reserve,
-    ) -> Result<(), Error> {
-        if !self.is_addressed(message) {
-            return Ok(());
-        }
-        if message.receipt > Some(self.head()) {
-            return Err(Error::Malformed);
-        }
-        if let Some(changes) = changes {
-            self.join(message, changes, reserve)?;
-        }
-
-        let peer = message.from;
-        let mut receipts = self.receipts_of(peer);
-        receipts.delivered = receipts.delivered.max(message.receipt);
-        match message.offer {
-            Offer::Changes { up_to } => {
-                receipts.received = receipts.received.max(Some(up_to));
-                self.turn.finish(Route { peer, side });
-            }
-            Offer::Piece { number } => receipts.piece = Some(number),
-            Offer::NeedsVersion { .. } | Offer::Later => self.turn.release(Route { peer, side }),
-        }
-        self.receipts.insert(peer, receipts, 0);
-
-        let is_delivered = |catch_up: &CatchUp<T>| receipts.delivered >= Some(catch_up.start);
-        if self.catch_ups.get(peer).is_some_and(is_delivered) {
-            self.catch_ups.remove(peer);
-        }
-        Ok(())
     }
 
     /// Returns the first message of an exchange. `last` is the peer's last response, if it is expected to answer again.
@@ -191,11 +176,24 @@ impl<T: State> Gossip<T> {
     /// Returns the message that follows a received one.
     pub(crate) fn respond(&mut self, message: &Incoming<T>, side: Side) -> Outgoing {
         let header = &message.header;
-        let mut parcel = self
-            .catch_up(message)
-            .or_else(|| self.recent_changes(header))
-            .unwrap_or_else(|| self.need_version());
+        let route = Route {
+            peer: header.from,
+            side,
+        };
         let ask = self.ask(header);
+        let mut parcel = if self.must_listen_first(header, route, ask) {
+            Parcel::empty(Offer::Later)
+        } else {
+            self.catch_up(message)
+                .or_else(|| self.recent_changes(header))
+                .unwrap_or_else(|| self.need_version())
+        };
+
+        // A peer that refuses this replica's changes could never accept an ID.
+        let is_whole = parcel.offer == Offer::Changes { up_to: self.head() };
+        if is_whole && self.is_addressed(header) && header.receipt.is_some() {
+            self.handover.give(header);
+        }
 
         // An empty state has a type, so a caller with another one notices at once.
         if header.is_greeting() && parcel.changes.is_empty() {
@@ -203,10 +201,6 @@ impl<T: State> Gossip<T> {
         }
 
         // A replica that is catching up elsewhere would have to ask for the version again after each piece.
-        let route = Route {
-            peer: header.from,
-            side,
-        };
         let needs_version = matches!(parcel.offer, Offer::NeedsVersion { .. });
         let needs_turn = ask.is_some() && header.offer != Offer::NeedsVersion { is_large: false };
         let is_refused = (needs_version || needs_turn) && self.turn.refuses(route);
@@ -224,10 +218,36 @@ impl<T: State> Gossip<T> {
         self.compose(Some(header), &parcel, ask)
     }
 
-    /// Lets other exchanges take the turn of one that this replica has begun.
+    /// Ends an exchange that this replica has begun. An interrupted catch-up keeps its turn for a while, because another
+    /// peer would have to start over.
     pub(crate) fn end_call(&mut self, peer: Session) {
         let side = Side::Calling;
-        self.turn.release(Route { peer, side });
+        self.refusals.forget(Route { peer, side });
+        if self.pieces.of(peer).is_none() {
+            self.turn.release(Route { peer, side });
+        }
+    }
+
+    /// True if a further message would bring an ID to one of the two sides, or the removal of its defaults to the peer.
+    pub(crate) fn has_more_for(&self, response: &Header) -> bool {
+        let expects_id = response.notes.ids.has_spare
+            && self.handover.needs_id()
+            && self.can_accept_ids_of(response.from);
+        expects_id || self.handover.has_gift_for(response) || response.receipt < Some(self.defended)
+    }
+
+    pub(crate) fn is_caught_up(&self) -> bool {
+        self.is_caught_up
+    }
+
+    pub(crate) fn status_of(&self, peer: Session) -> PeerStatus {
+        let receipts = self.receipts_of(peer);
+        PeerStatus {
+            lacks: receipts
+                .delivered
+                .map(|position| self.recent.count_after(position, peer)),
+            is_ahead: receipts.received < receipts.announced,
+        }
     }
 
     /// True if this replica has all of a peer's state up to a position.
@@ -259,40 +279,27 @@ impl<T: State> Gossip<T> {
         self.recent.head()
     }
 
-    /// Joins a peer's changes. Only the new ones are passed on, or deltas would circle forever.
-    ///
-    /// A large catch-up is not passed on at all. The other peers probably have it, and their versions will tell.
-    fn join(
-        &mut self,
-        message: &Header,
-        changes: Delta<T>,
-        reserve: &mut Reserve,
-    ) -> Result<(), Error> {
-        if self.state.includes(&changes.value) {
-            return Ok(());
-        }
-
-        let is_catch_up = matches!(message.offer, Offer::Piece { .. })
-            || self.receipts_of(message.from).received.is_none();
-        let is_passed_on = !is_catch_up || changes.bytes.len() <= self.limits.small_bytes;
-        let delta = if is_passed_on {
-            Delta::new(&changes.value.difference(&self.state))?
-        } else {
-            changes
-        };
-        reserve(delta.bytes.len())?;
-
-        self.recent
-            .append(message.from, is_passed_on.then_some(&delta.bytes));
-        self.draft.join(&delta.value);
-        self.apply(delta);
-        Ok(())
-    }
-
-    fn apply(&mut self, delta: Delta<T>) {
+    /// Stores and sends a delta of this replica, which the draft already has. Returns its value.
+    fn apply(&mut self, delta: Delta<T>) -> T {
+        self.recent.append(self.session, Some(&delta.bytes));
         self.state.join(&delta.value);
         self.state_bytes += delta.bytes.len();
         self.unwritten.push(delta.bytes);
+        delta.value
+    }
+
+    /// True if the next message should have no changes. A peer of format 2 drops a whole message whose changes it refuses,
+    /// so it gets them only after it has delivered its own.
+    fn must_listen_first(&self, message: &Header, route: Route, ask: Option<Ask>) -> bool {
+        let has_more = message.is_greeting()
+            || ask.is_some()
+            || matches!(message.offer, Offer::Changes { up_to } if up_to < message.head);
+        message.format < self.limits.format && has_more && !self.refusals.has(route)
+    }
+
+    /// False while some events of a peer are held back. They may belong to an ID that it would give.
+    fn can_accept_ids_of(&self, peer: Session) -> bool {
+        self.early.get(peer).is_none()
     }
 
     /// Returns the request that a peer's offer calls for.
@@ -392,6 +399,11 @@ impl<T: State> Gossip<T> {
         self.catch_ups.age();
 
         let to = last.map(|last| last.from);
+        let format = last.map_or(0, |last| last.format.min(self.limits.format));
+        let notes = to.filter(|_| format >= FORMAT).map(|peer| Notes {
+            defaults_written: self.defaults_written,
+            ids: self.handover.notes_for(peer, self.can_accept_ids_of(peer)),
+        });
         let header = Header {
             from: self.session,
             to,
@@ -400,9 +412,13 @@ impl<T: State> Gossip<T> {
             head: self.head(),
             offer: parcel.offer,
             ask,
+            format: self.limits.format,
+            notes: notes.unwrap_or_default(),
         };
-        let version = match ask {
-            Some(Ask::CatchUp) => wire::encode(&self.state.version()),
+        let version = match (ask, to) {
+            (Some(Ask::CatchUp), Some(peer)) => {
+                wire::encode(&self.pieces.version(&self.state, peer))
+            }
             _ => Vec::new(),
         };
 
@@ -411,6 +427,7 @@ impl<T: State> Gossip<T> {
             dataset: self.dataset.as_deref(),
             changes: &parcel.changes,
             version: &version,
+            gift: to.and_then(|peer| self.handover.gift_for(peer)).cloned(),
         };
         Outgoing {
             header,

@@ -1,6 +1,6 @@
 //! Catch-ups, message by message.
 
-use quipu_crdt::{NodeName, PnCounterMap, ReplicaId};
+use quipu_crdt::{Lattice, NodeName, PnCounterMap};
 
 use super::*;
 
@@ -17,8 +17,12 @@ pub(crate) fn respond<T: State>(gossip: &mut Gossip<T>, bytes: &[u8], side: Side
         .filter(|_| gossip.lacks_changes_of(&header));
     let version = wire::decode(message.version).ok();
 
-    gossip
-        .receive(&header, changes, side, &mut |_| Ok(()))
+    let content = Content {
+        changes: Ok(changes),
+        gift: message.gift.as_ref(),
+    };
+    let Received { header, .. } = gossip
+        .receive(&header, content, side, &mut |_| Ok(()))
         .unwrap();
     gossip.respond(&Incoming { header, version }, side).bytes
 }
@@ -29,8 +33,24 @@ fn replica(session: u64, state: &Counts) -> Gossip<Counts> {
         small_bytes: 100,
         ..Limits::default()
     };
+    gossip(session, limits, state)
+}
+
+pub(crate) fn gossip<T: State>(session: u64, limits: Limits, state: &T) -> Gossip<T> {
+    let handover = Handover::new(
+        ReplicaId::new(NodeName::new("n"), session),
+        false,
+        limits.peers,
+    );
     let bytes = wire::encode(state).len();
-    Gossip::new(Session(session), None, limits, state.clone(), bytes)
+    Gossip::new(
+        Session(session),
+        handover,
+        None,
+        limits,
+        state.clone(),
+        bytes,
+    )
 }
 
 fn add(counts: &mut Counts, key: u32) -> Result<Counts, quipu_crdt::Overflow> {
@@ -77,21 +97,57 @@ fn a_new_replica_gets_one_copy_from_four_peers_in_both_directions() {
 }
 
 #[test]
-fn another_peer_continues_the_catch_up_of_a_lost_one() {
+fn the_pieces_of_a_lost_peer_are_never_published() {
     let state = add_to_all(Counts::default());
     let mut new = replica(0, &Counts::default());
 
-    let mut bytes = 0;
-    for (session, rounds) in [(1, 4), (2, 40)] {
-        assert_ne!(new.state, state);
-        let mut peer = replica(session, &state);
+    for (session, theirs, rounds) in [(1, add_to_all(state.clone()), 4), (2, state.clone(), 40)] {
+        assert!(new.state.is_bottom());
+        let mut peer = replica(session, &theirs);
         let mut request = peer.begin(None).bytes;
-        bytes += (0..rounds)
-            .map(|_| round(&mut peer, &mut new, &mut request))
-            .sum::<usize>();
+        (0..rounds).for_each(|_| _ = round(&mut peer, &mut new, &mut request));
+    }
+    assert!(new.pieces.of(Session(1)).is_some());
+    assert_eq!(new.state, state);
+}
+
+#[test]
+fn an_interrupted_catch_up_continues() {
+    let state = add_to_all(Counts::default());
+    let (mut new, mut peer) = (replica(0, &Counts::default()), replica(1, &state));
+
+    let mut bytes = 0;
+    for rounds in [4, 40] {
+        assert!(new.state.is_bottom());
+        let mut request = peer.begin(None).bytes;
+        (0..rounds).for_each(|_| bytes += round(&mut peer, &mut new, &mut request));
     }
     assert_eq!(new.state, state);
     assert!(bytes < wire::encode(&state).len() * 11 / 10);
+}
+
+#[test]
+fn the_last_piece_does_not_count_after_the_others_were_dropped() {
+    let state = add_to_all(Counts::default());
+    let mut new = replica(0, &Counts::default());
+    new.pieces = Pieces::new(1);
+
+    let mut first = replica(1, &state);
+    let mut last_piece = first.begin(None).bytes;
+    while !matches!(
+        Message::decode(&last_piece).unwrap().header.offer,
+        Offer::Changes { .. }
+    ) {
+        round(&mut first, &mut new, &mut last_piece);
+    }
+
+    let mut second = replica(2, &state);
+    let mut request = second.begin(None).bytes;
+    while new.pieces.of(Session(1)).is_some() {
+        round(&mut second, &mut new, &mut request);
+    }
+    respond(&mut new, &last_piece, Side::Answering);
+    assert!(new.state.is_bottom());
 }
 
 #[test]
@@ -103,7 +159,7 @@ fn no_count_drops_during_a_catch_up_from_a_busy_peer() {
     let mut request = behind.begin(None).bytes;
     for key in (0..KEYS).rev().take(20) {
         ahead
-            .update(|counts| add(counts, key), &mut |_| Ok(()))
+            .update(|counts, _| add(counts, key), &mut |_| Ok(()))
             .unwrap();
         let before = behind.state.clone();
         round(&mut behind, &mut ahead, &mut request);

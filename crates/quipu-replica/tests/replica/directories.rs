@@ -33,7 +33,7 @@ fn a_restart_keeps_the_id_but_a_copy_does_not() {
 
     let copy = tempdir().unwrap();
     fs::copy(root.path().join("paris/log"), copy.path().join("log")).unwrap();
-    let copy = Replica::open(&copy, "paris").unwrap();
+    let copy = Replica::open(&copy, "shop", "paris").unwrap();
     let paris = open(&root, "paris");
     like(&copy, 10);
     like(&paris, 100);
@@ -47,6 +47,7 @@ fn an_id_lasts_as_long_as_its_file() {
     let path = |name| root.path().join(name);
     let open_at = |directory, id_file| {
         ReplicaOptions::new()
+            .dataset("shop")
             .id_file(path(id_file))
             .open::<Likes>(path(directory), "paris")
     };
@@ -139,9 +140,9 @@ fn a_torn_write_is_dropped_and_the_log_continues() {
 fn an_unreadable_log_is_reported_and_left_alone() {
     let root = tempdir().unwrap();
     let log = root.path().join("log");
-    like(&Replica::open(&root, "paris").unwrap(), 1);
+    like(&Replica::open(&root, "shop", "paris").unwrap(), 1);
     assert!(matches!(
-        Replica::<GCounter>::open(&root, "paris"),
+        Replica::<GCounter>::open(&root, "shop", "paris"),
         Err(Error::WrongType(_))
     ));
 
@@ -152,10 +153,10 @@ fn an_unreadable_log_is_reported_and_left_alone() {
         (intact.len() - 5, "damaged"),
     ] {
         let mut bytes = intact.clone();
-        bytes[offset] ^= 2;
+        bytes[offset] ^= 1;
         fs::write(&log, &bytes).unwrap();
 
-        let error = Replica::<Likes>::open(&root, "paris").unwrap_err();
+        let error = Replica::<Likes>::open(&root, "shop", "paris").unwrap_err();
         assert!(error.to_string().contains(reason), "{error}");
         assert_eq!(fs::read(&log).unwrap(), bytes);
     }

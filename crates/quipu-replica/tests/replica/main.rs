@@ -4,6 +4,7 @@
 
 mod catch_ups;
 mod datasets;
+mod deploys;
 mod directories;
 mod exchanges;
 mod released;
@@ -19,7 +20,7 @@ use tempfile::TempDir;
 type Likes = PnCounterMap<String>;
 
 fn open<T: State>(root: &TempDir, name: &str) -> Replica<T> {
-    Replica::open(root.path().join(name), name).unwrap()
+    Replica::open(root.path().join(name), "shop", name).unwrap()
 }
 
 /// Synchronizes two replicas. Returns the size of each request together with its reply.

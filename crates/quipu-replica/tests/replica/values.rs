@@ -67,7 +67,7 @@ fn refused_field(items: &Value) -> Option<String> {
 
     let log = || fs::read(root.path().join("later/log")).unwrap();
     let before = log();
-    match Replica::<Shop>::open(root.path().join("later"), "later") {
+    match Replica::<Shop>::open(root.path().join("later"), "shop", "later") {
         Ok(_) => from_peer.map(|()| None).unwrap(),
         Err(Error::UnknownField(field)) => {
             assert!(from_peer.unwrap_err().to_string().contains(&field));

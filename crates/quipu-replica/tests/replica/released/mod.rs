@@ -25,7 +25,7 @@ fn a_directory_of_format_1_opens() {
     let directory = tempdir().unwrap();
     fs::write(directory.path().join("log"), include_bytes!("format-1.log")).unwrap();
 
-    let replica = Replica::open(&directory, "paris").unwrap();
+    let replica = Replica::open(&directory, "shop", "paris").unwrap();
     let shop = replica.read(Shop::clone).unwrap();
     assert_eq!(shop.likes.get("post7"), 602);
     assert_eq!(shop.carts.get("ada").unwrap().quantity("tea"), 2);
@@ -77,7 +77,7 @@ fn a_directory_of_format_1_keeps_its_id_and_its_stock() {
     ];
     for log in logs {
         let id = include_bytes!("format-1-stock.id");
-        assert_keeps_id_and_stock(&mut ReplicaOptions::new(), log, id);
+        assert_keeps_id_and_stock(ReplicaOptions::new().dataset("store"), log, id);
     }
 }
 
@@ -91,9 +91,30 @@ fn a_directory_of_format_2_keeps_its_id_and_its_stock() {
 }
 
 #[test]
+fn an_id_file_of_format_2_names_the_node() {
+    let [directory, ids] = [(); 2].map(|()| tempdir().unwrap());
+    let id_file = ids.path().join("id");
+    fs::write(
+        directory.path().join("log"),
+        include_bytes!("format-2-stock.log"),
+    )
+    .unwrap();
+    fs::write(&id_file, include_bytes!("format-2-inherited.id")).unwrap();
+
+    let mut options = ReplicaOptions::new();
+    let heir = options
+        .dataset("store")
+        .id_file(id_file)
+        .open::<Store>(&directory, "heir")
+        .unwrap();
+    heir.update(|store, me| store.stock.decrement(me, 1))
+        .unwrap();
+}
+
+#[test]
 fn a_caller_of_format_1_is_refused() {
     let directory = tempdir().unwrap();
-    let replica = Replica::<Shop>::open(&directory, "paris").unwrap();
+    let replica = Replica::<Shop>::open(&directory, "shop", "paris").unwrap();
     let reply = replica.answer(include_bytes!("format-1.request"));
     assert!(matches!(reply, Err(Error::OutdatedPeer)), "{reply:?}");
 }

@@ -139,6 +139,26 @@ impl Cluster {
         self.processes[node] = None;
     }
 
+    /// Sends `SIGTERM`, and waits until the process has ended.
+    pub(super) fn terminate(&mut self, node: usize) {
+        let Process(child) = self.processes[node].as_mut().expect("it runs");
+        let kill = format!("kill {}", child.id());
+        assert!(
+            Command::new("sh")
+                .args(["-c", &kill])
+                .status()
+                .unwrap()
+                .success()
+        );
+
+        let deadline = Instant::now() + TIMEOUT;
+        while child.try_wait().unwrap().is_none() {
+            assert!(Instant::now() < deadline, "the process does not end");
+            thread::sleep(Duration::from_millis(10));
+        }
+        self.kill(node);
+    }
+
     /// Separates all nodes from each other. Clients still reach them.
     pub(super) fn partition(&self) {
         let mut network = self.network();

@@ -107,6 +107,30 @@ fn counts_and_carts_survive_every_fate_of_a_directory() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "slow: real processes"]
+fn a_replaced_process_has_all_writes_at_once_and_inherits_the_id() {
+    let (mut cluster, mut model) = (Cluster::new(), Model::default());
+    let id = cluster.start(0);
+    for node in 0..3 {
+        if node > 0 {
+            cluster.start(node);
+        }
+        model.write(&cluster, node);
+    }
+    model.check(&cluster);
+
+    // The service prints its ID before its first exchange, so only the next start shows the inherited one.
+    model.write(&cluster, 0);
+    cluster.terminate(0);
+    fs::remove_dir_all(cluster.directory(0)).unwrap();
+    assert_ne!(cluster.start(0), id);
+    assert_eq!(cluster.get(0, PATHS[0]), model.0);
+    cluster.kill(0);
+    assert_eq!(cluster.start(0), id);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
 fn a_killed_process_keeps_its_id_without_its_peers() {
     let mut cluster = Cluster::new();
     let id = cluster.start(0);

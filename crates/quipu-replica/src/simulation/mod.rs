@@ -1,21 +1,28 @@
 //! Replicas on a faulty network and faulty disks, checked against an exact count.
 //!
-//! Each update adds its own power of four to a count, and records its number in a grow-only set. So a count shows exactly
-//! which updates it has, and one that counts twice sets an odd bit. No lock is held during a request, so the network runs
-//! other steps in the middle of an exchange.
+//! Each update adds its own power of four to a count, records its number in a grow-only set, and replaces the numbers in an
+//! observed-remove set by its own. So a count shows exactly which updates it has, and one that counts twice sets an odd bit.
+//! Each state that a reader sees must have whole updates, and all that their writers had seen.
 //!
-//! Disks crash, fill up and are restored. Requests time out and are repeated.
+//! No lock is held during a request, so the network runs other steps in the middle of an exchange. Disks crash, fill up and
+//! are restored. Requests time out and are repeated. Replicas leave, and some have messages of format 2.
+
+mod clocks;
+mod handover;
+mod old_peers;
+mod refusals;
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::time::Duration;
 
 use fastrand::Rng;
-use quipu_crdt::{GSet, NodeName, Overflow, PnCounterMap, ReplicaId};
+use quipu_crdt::{GSet, NodeName, OrSetState, Overflow, PnCounterMap, ReplicaId};
 
 use crate::dataset::Dataset;
 use crate::error::{CallError, Error};
-use crate::limits::Limits;
+use crate::exchange::Purpose;
+use crate::limits::{FORMAT, Limits};
 use crate::memory_disk::MemoryDisk;
 use crate::replica::Replica;
 
@@ -23,19 +30,8 @@ const NODES: usize = 3;
 const STEPS: usize = 150;
 const KEYS: u32 = 12;
 
-type Counted = (PnCounterMap<u32>, GSet<u32>);
-type Updates = BTreeSet<(u32, Field)>;
-
-/// The two halves of an update. A catch-up in pieces delivers them separately.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Field {
-    Count,
-    Set,
-}
-
-fn halves(number: u32) -> [(u32, Field); 2] {
-    [(number, Field::Count), (number, Field::Set)]
-}
+type Counted = (PnCounterMap<u32>, GSet<u32>, OrSetState<u32>);
+type Updates = BTreeSet<u32>;
 
 /// Returns and prints the seeds of a random test: 20 times as many with `QUIPU_EXHAUSTIVE=1`.
 pub(crate) fn seeds(quick: u64) -> impl Iterator<Item = u64> {
@@ -71,7 +67,10 @@ struct Simulation {
     backups: Vec<Backup>,
     /// All requests and replies so far. Any of them may arrive again, anywhere.
     packets: Vec<Vec<u8>>,
-    updates: u32,
+    /// For each update, those that its writer had seen.
+    pasts: Vec<Updates>,
+    /// The newest format of node 1.
+    format: u8,
     undone: Updates,
     open_exchanges: usize,
 }
@@ -87,9 +86,11 @@ impl Simulation {
             recent_bytes: pick([0, 400, 100_000]),
             compaction_bytes: pick([0, 500, 2000]),
             peers: pick([2, 100, 100]),
+            senders: pick([1, 2, 32]),
             pause: Duration::ZERO,
             ..Limits::default()
         };
+        let format = if pick([0, 1, 1]) == 0 { 2 } else { FORMAT };
         let timeout_odds = pick([6, 20, 100]);
 
         let dataset = Dataset {
@@ -104,10 +105,23 @@ impl Simulation {
             nodes: Default::default(),
             backups: vec![Backup::default()],
             packets: vec![Vec::new()],
-            updates: 0,
+            pasts: Vec::new(),
+            format,
             undone: Updates::new(),
             open_exchanges: 0,
         }
+    }
+
+    /// A simulation of the newest format whose messages have one part, for scenarios that make their own faults.
+    fn calm(seed: u64) -> Self {
+        let mut simulation = Self::new(seed);
+        simulation.format = FORMAT;
+        simulation.limits = Limits {
+            compaction_bytes: 2000,
+            pause: Duration::ZERO,
+            ..Limits::default()
+        };
+        simulation
     }
 
     fn step(&mut self) {
@@ -117,8 +131,12 @@ impl Simulation {
         };
 
         match self.rng.u8(..100) {
-            0..35 => self.update(node, &replica),
-            35..65 => self.exchange(node, &replica),
+            0..30 => {
+                let fails_halfway = self.rng.u8(..10) == 0;
+                self.update(node, &replica, fails_halfway);
+            }
+            30..59 => self.exchange(node, &replica),
+            59..65 => self.replace(node, &replica),
             65..71 => drop(replica.answer(&self.old_packet())),
             71..73 => {
                 let mut files = self.nodes[node].disk.files();
@@ -152,11 +170,15 @@ impl Simulation {
             return Some(replica.clone());
         }
 
-        // All nodes have one name, as the copies of a container do.
-        let id = ReplicaId::new(NodeName::new("n"), self.rng.u64(..));
+        // Two nodes have one name, as the copies of a container do.
+        let id = ReplicaId::new(NodeName::new(["n", "n", "m"][node]), self.rng.u64(..));
+        let limits = Limits {
+            format: if node == 1 { self.format } else { FORMAT },
+            ..self.limits
+        };
         let disk = self.nodes[node].disk.clone();
         let has_log = disk.files().log.is_some();
-        match Replica::on_disk(Box::new(disk), id, self.dataset.clone(), self.limits) {
+        match Replica::on_disk(Box::new(disk), id, self.dataset.clone(), limits) {
             Ok(replica) => {
                 let node = &mut self.nodes[node];
                 assert!(node.id.is_none_or(|id| id == replica.id()), "an ID is lost");
@@ -206,30 +228,31 @@ impl Simulation {
         self.nodes[node].id = None;
     }
 
-    fn update(&mut self, node: usize, replica: &Replica<Counted>) {
-        let number = self.updates;
-        self.updates += 1;
-        let fails_halfway = self.rng.u8(..10) == 0;
+    fn update(&mut self, node: usize, replica: &Replica<Counted>, fails_halfway: bool) {
+        let number = u32::try_from(self.pasts.len()).unwrap();
+        self.pasts
+            .push(self.checked_updates(replica).unwrap_or_default());
 
-        let result = replica.update(|(counts, numbers), me| {
+        let result = replica.update(|(counts, numbers, newest), me| {
             counts.add(me, number % KEYS, 1 << (2 * (number / KEYS)))?;
-            if fails_halfway {
-                return Err(Overflow);
-            }
+            newest.clear(me);
+            newest.add(me, number)?;
             numbers.add(number);
-            Ok(())
+            if fails_halfway { Err(Overflow) } else { Ok(()) }
         });
         match result {
             Ok(()) => {
-                self.nodes[node].promised.extend(halves(number));
+                self.nodes[node].promised.insert(number);
                 self.nodes[node].id = Some(replica.id());
             }
-            Err(CallError::Closure(Overflow)) => self.undone.extend(halves(number)),
+            Err(CallError::Closure(Overflow) | CallError::Replica(Error::Left)) => {
+                self.undone.insert(number);
+            }
             Err(CallError::Replica(Error::Io { cause, .. }))
                 if cause.kind() == ErrorKind::StorageFull =>
             {
                 assert!(self.nodes[node].disk.files().capacity.is_some());
-                self.undone.extend(halves(number));
+                self.undone.insert(number);
             }
             Err(CallError::Replica(error)) => assert!(self.has_crashed(node), "{error}"),
         }
@@ -241,8 +264,8 @@ impl Simulation {
         let Some(other) = self.running(peer) else {
             return;
         };
-        let ours = checked_updates(replica).unwrap();
-        let theirs = checked_updates(&other).unwrap();
+        let ours = self.checked_updates(replica).unwrap();
+        let theirs = self.checked_updates(&other).unwrap();
 
         // The peer may restart during the exchange. Its last session then has the changes.
         let mut last_peer = other.clone();
@@ -259,14 +282,67 @@ impl Simulation {
 
         if has_succeeded {
             assert!(
-                checked_updates(&last_peer).is_none_or(|now| now.is_superset(&ours)),
+                self.checked_updates(&last_peer)
+                    .is_none_or(|now| now.is_superset(&ours)),
                 "not sent"
             );
             if last_peer.id() == other.id() {
                 assert!(
-                    checked_updates(replica).unwrap().is_superset(&theirs),
+                    self.checked_updates(replica).unwrap().is_superset(&theirs),
                     "not received"
                 );
+            }
+        }
+    }
+
+    /// Lets a replica leave through a faulty network. It then starts again, with or without its directory.
+    fn replace(&mut self, node: usize, replica: &Replica<Counted>) {
+        self.nodes[node].id = None;
+        let ours = self.checked_updates(replica).unwrap();
+
+        self.open_exchanges += 1;
+        for _ in 0..3 {
+            let peer = (node + self.rng.usize(1..NODES)) % NODES;
+            let mut heir = None;
+            let send = |request: &[u8]| {
+                self.delay()?;
+                let heir = heir.insert(self.running(peer).ok_or(())?);
+                self.deliver(request, peer, heir)
+            };
+            if replica.leave(&peer.to_string(), send).is_ok() {
+                let theirs = heir.and_then(|heir| self.checked_updates(&heir));
+                assert!(
+                    theirs.is_none_or(|theirs| theirs.is_superset(&ours)),
+                    "not sent"
+                );
+                break;
+            }
+        }
+        self.open_exchanges -= 1;
+
+        self.observe(node);
+        self.kill(node);
+        if self.rng.bool() {
+            self.back_up(node);
+            self.restore(node, Backup::default());
+        }
+        if let Some(new) = self.running(node).filter(|_| self.rng.bool()) {
+            self.exchange(node, &new);
+        }
+    }
+
+    /// Runs an exchange without faults of the network.
+    fn call(&mut self, node: usize, peer: usize, purpose: Purpose) -> Result<(), CallError<Error>> {
+        let (replica, other) = (self.running(node).unwrap(), self.running(peer).unwrap());
+        let send = |request: &[u8]| {
+            self.packets.push(request.to_vec());
+            other.answer(request)
+        };
+        match purpose {
+            Purpose::Sync => replica.sync_with(&peer.to_string(), send),
+            Purpose::Leave => {
+                self.nodes[node].id = None;
+                replica.leave(&peer.to_string(), send)
             }
         }
     }
@@ -296,7 +372,10 @@ impl Simulation {
 
     /// Lets other steps overtake a packet. Fails if the packet is lost.
     fn delay(&mut self) -> Result<(), ()> {
-        while self.open_exchanges < 3 && self.updates < 20 * KEYS && self.rng.u8(..24) == 0 {
+        while self.open_exchanges < 3
+            && self.pasts.len() < 20 * KEYS as usize
+            && self.rng.u8(..24) == 0
+        {
             self.step();
         }
         if self.rng.usize(..self.timeout_odds) == 0 {
@@ -321,13 +400,9 @@ impl Simulation {
             return;
         }
 
-        let updates = checked_updates(replica).expect("only a crash stops a replica");
-        let are_whole =
-            |(number, _): &(u32, Field)| halves(*number).iter().all(|half| updates.contains(half));
-        assert!(
-            self.limits.piece_bytes < 1000 || updates.iter().all(are_whole),
-            "an update is split without need"
-        );
+        let updates = self
+            .checked_updates(replica)
+            .expect("only a crash stops a replica");
         assert!(
             updates.is_superset(&self.nodes[node].promised),
             "an update is lost"
@@ -336,16 +411,26 @@ impl Simulation {
         self.nodes[node].promised = updates;
     }
 
-    /// Ends all faults. Two rounds in which only one node calls must then bring every update everywhere.
-    fn check_convergence(&mut self) {
-        let replicas: [_; NODES] = std::array::from_fn(|node| {
+    /// Ends all faults, and restarts the replicas that have left.
+    fn end_faults(&mut self) -> [Replica<Counted>; NODES] {
+        std::array::from_fn(|node| {
             self.observe(node);
             self.nodes[node].disk.files().crash = None;
             self.nodes[node].disk.files().capacity = None;
+            let refuse = |_: &mut Counted, _| Err::<(), _>(());
+            if let Err(CallError::Replica(Error::Left)) = self.running(node).unwrap().update(refuse)
+            {
+                self.kill(node);
+            }
             self.running(node).unwrap()
-        });
+        })
+    }
+
+    /// Ends all faults. Two rounds in which only one node calls must then bring every update everywhere.
+    fn check_convergence(&mut self) {
+        let replicas = self.end_faults();
         for (node, replica) in replicas.iter().enumerate() {
-            self.update(node, replica);
+            self.update(node, replica, false);
         }
 
         for peer in (1..NODES).chain(1..NODES) {
@@ -363,24 +448,37 @@ impl Simulation {
             self.observe(node);
         }
     }
-}
 
-/// Returns the updates of a replica, and checks that each counts once. Returns `None` if the replica has stopped.
-fn checked_updates(replica: &Replica<Counted>) -> Option<Updates> {
-    let check = |(counts, numbers): &Counted| {
-        let mut updates: Updates = numbers.iter().map(|number| (*number, Field::Set)).collect();
-        for (key, count) in counts.iter() {
-            for bit in (0..u64::BITS).filter(|bit| count & (1 << bit) != 0) {
-                assert!(
-                    bit % 2 == 0,
-                    "an update of key {key} counts twice: {count:b}"
-                );
-                updates.insert((bit / 2 * KEYS + key, Field::Count));
+    /// Returns the updates of a replica, and checks that they are whole and count once. Returns `None` if it has stopped.
+    fn checked_updates(&self, replica: &Replica<Counted>) -> Option<Updates> {
+        let check = |(counts, numbers, newest): &Counted| {
+            let mut updates = Updates::new();
+            for (key, count) in counts.iter() {
+                for bit in (0..u64::BITS).filter(|bit| count & (1 << bit) != 0) {
+                    assert!(
+                        bit % 2 == 0,
+                        "an update of key {key} counts twice: {count:b}"
+                    );
+                    updates.insert(bit / 2 * KEYS + key);
+                }
             }
-        }
-        updates
-    };
-    replica.read(check).ok()
+            assert!(numbers.iter().eq(&updates), "an update is split");
+
+            // The past of a newest update includes that of all updates which it has replaced.
+            let past = |number: &u32| &self.pasts[*number as usize];
+            let replaced: Updates = newest.iter().flat_map(past).copied().collect();
+            assert!(
+                updates.is_superset(&replaced),
+                "an update is ahead of its past"
+            );
+            assert!(
+                updates.difference(&replaced).eq(newest.value()),
+                "a removal is split from its update"
+            );
+            updates
+        };
+        replica.read(check).ok()
+    }
 }
 
 fn run(seed: u64) {
@@ -416,14 +514,14 @@ fn a_copy_after_a_crash_never_shares_an_id_with_a_restored_original() {
                 simulation.rng.u64(..),
             ));
         }
-        simulation.update(0, &replica);
+        simulation.update(0, &replica, false);
         simulation.back_up(0);
 
         simulation.restore(0, simulation.backups[1].clone());
         simulation.restore(1, simulation.backups[2].clone());
         simulation.nodes[0].disk.files().crash = None;
         let replica = simulation.running(0).unwrap();
-        simulation.update(0, &replica);
+        simulation.update(0, &replica, false);
         simulation.check_convergence();
     }
 }
@@ -440,7 +538,7 @@ fn repeated_crashes_keep_the_id() {
             drop(files);
 
             while let Some(replica) = simulation.running(0).filter(|_| !simulation.has_crashed(0)) {
-                simulation.update(0, &replica);
+                simulation.update(0, &replica, false);
             }
             simulation.kill(0);
         }
@@ -453,18 +551,18 @@ fn a_full_disk_refuses_only_the_writes_that_do_not_fit() {
     for seed in seeds(10) {
         let mut simulation = Simulation::new(seed);
         let replica = simulation.running(0).unwrap();
-        (0..20).for_each(|_| simulation.update(0, &replica));
-        let stored = checked_updates(&replica);
+        (0..20).for_each(|_| simulation.update(0, &replica, false));
+        let stored = simulation.checked_updates(&replica);
 
         simulation.kill(0);
         simulation.nodes[0].disk.files().capacity = Some(0);
         let replica = simulation.running(0).unwrap();
-        simulation.update(0, &replica);
-        assert_eq!(checked_updates(&replica), stored);
+        simulation.update(0, &replica, false);
+        assert_eq!(simulation.checked_updates(&replica), stored);
 
         simulation.nodes[0].disk.files().capacity = None;
-        (0..5).for_each(|_| simulation.update(0, &replica));
-        assert_ne!(checked_updates(&replica), stored);
+        (0..5).for_each(|_| simulation.update(0, &replica, false));
+        assert_ne!(simulation.checked_updates(&replica), stored);
         simulation.check_convergence();
     }
 }
