@@ -120,6 +120,11 @@ pub trait World {
     /// Takes the trace of messages between nodes, clients and services, if it was recorded.
     fn take_trace(&mut self) -> Vec<TraceEvent>;
 
+    /// Like [`Self::take_trace`], but messages with a JSON body may lack their label, which takes a parse of the whole body.
+    fn take_bare_trace(&mut self) -> Vec<TraceEvent> {
+        self.take_trace()
+    }
+
     /// Takes the bodies of messages, if they were recorded.
     fn take_bodies(&mut self) -> Bodies {
         Bodies::default()

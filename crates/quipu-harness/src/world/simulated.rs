@@ -43,6 +43,18 @@ impl VirtualWorld {
             sim: Sim::new(config, seed, Box::new(move || make())),
         }
     }
+
+    /// Takes the trace, and replaces each label that is a whole JSON body.
+    fn take_relabelled_trace(&mut self, relabel: fn(&TraceEvent) -> String) -> Vec<TraceEvent> {
+        let mut trace = self.sim.take_trace();
+        for event in trace
+            .iter_mut()
+            .filter(|event| event.label.starts_with(JSON_PREFIX))
+        {
+            event.label = relabel(event);
+        }
+        trace
+    }
 }
 
 /// The network configuration for the options. `hop` is the mean time to handle a message.
@@ -156,14 +168,11 @@ impl World for VirtualWorld {
 
     /// Takes the trace, and shortens JSON bodies to labels like those of child processes.
     fn take_trace(&mut self) -> Vec<TraceEvent> {
-        let mut trace = self.sim.take_trace();
-        for event in trace
-            .iter_mut()
-            .filter(|event| event.label.starts_with(JSON_PREFIX))
-        {
-            event.label = label(event.from, event.to, &event.label);
-        }
-        trace
+        self.take_relabelled_trace(|event| label(event.from, event.to, &event.label))
+    }
+
+    fn take_bare_trace(&mut self) -> Vec<TraceEvent> {
+        self.take_relabelled_trace(|_| String::new())
     }
 
     fn take_bodies(&mut self) -> Bodies {

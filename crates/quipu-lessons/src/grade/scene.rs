@@ -106,7 +106,7 @@ impl Message {
 pub struct Recording {
     /// All messages in the order of sending.
     pub messages: Vec<Message>,
-    /// All events.
+    /// All events. A [verbatim](Message::is_verbatim) message may have no label.
     pub trace: Vec<TraceEvent>,
     /// The index in `messages` of each client's request.
     requests: BTreeMap<u32, usize>,
@@ -351,7 +351,7 @@ impl Player<'_> {
     /// Moves the world's new trace events into the recording.
     fn record(&mut self) {
         let bodies = self.world.take_bodies();
-        for event in self.world.take_trace() {
+        for event in self.world.take_bare_trace() {
             let at = 1000.0 * event.at.since(self.began).as_secs_f64();
             match (&event.kind, self.recording.message_mut(event.id)) {
                 (TraceKind::Sent, _) => self.recording.record_sent(&event, at, &bodies),
