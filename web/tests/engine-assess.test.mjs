@@ -48,6 +48,7 @@ const REASONS = [
   ["pn-counter", "numbers its states, and keeps the newest of each node", /separate totals/],
   ["gossip", "sends all that it knows to the next node", /same peers in every run/],
   ["gossip", "sends to two random peers", /2 peers at once/],
+  ["shared-integer", "refuses adds while it does not hear the others", /^While all links were cut, n\d did not accept \d+ requests.* reaches no other node\.$/],
   ["tick-only", "ticks every 20 ms", /3000 messages in 10 seconds/],
   ["tick-only", "pushes, and has no tick", /Nothing repeats a lost message/],
 ];
