@@ -24,6 +24,9 @@ pub struct Goal {
 }
 
 impl Goal {
+    /// The kind of failure of a run that only misses goals.
+    pub(crate) const MISSED: &str = "a goal of the challenge is missed";
+
     /// A goal that Maelstrom does not check.
     pub(crate) fn new(
         name: GoalName,
@@ -116,7 +119,7 @@ impl Checked {
         );
 
         if validity == Validity::Invalid && self.kinds.is_empty() {
-            self.kinds.push("a goal of the challenge is missed");
+            self.kinds.push(Goal::MISSED);
         }
         self.verdict = self.verdict.max(validity);
         self.goals = goals;

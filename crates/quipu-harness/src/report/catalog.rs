@@ -11,6 +11,7 @@ use serde_json::Value as Json;
 
 use super::page::{ListedRun, Verdict, render_list, subject};
 use super::store::StoreError;
+use crate::check::Goal;
 use crate::history::Options;
 
 /// The name of the store's directory.
@@ -50,6 +51,20 @@ struct Results {
     failure_kinds: Vec<String>,
     #[serde(default)]
     causes: Vec<ListedCause>,
+    #[serde(default)]
+    challenge: ListedGoals,
+}
+
+#[derive(Default, Deserialize)]
+struct ListedGoals {
+    #[serde(default)]
+    goals: Vec<ListedGoal>,
+}
+
+#[derive(Deserialize)]
+struct ListedGoal {
+    goal: String,
+    status: String,
 }
 
 #[derive(Deserialize)]
@@ -61,6 +76,27 @@ struct ListedCause {
 #[derive(Deserialize)]
 struct Stats {
     count: u64,
+}
+
+impl Results {
+    /// The reason why a run is not valid: its proven cause, or else its kinds of failure and the goals that it misses.
+    fn remark(&self) -> String {
+        if self.crashed {
+            return "a node exited".into();
+        }
+        if self.interrupted {
+            return "interrupted".into();
+        }
+        if let Some(cause) = self.causes.first().filter(|it| it.sure) {
+            return cause.sentence.clone();
+        }
+
+        let goals = self.challenge.goals.iter();
+        let missed = goals.filter(|it| it.status == "missed");
+        let missed = missed.map(|it| format!("missed \"{}\"", it.goal));
+        let kinds = self.failure_kinds.iter().filter(|it| *it != Goal::MISSED);
+        kinds.cloned().chain(missed).collect::<Vec<_>>().join("; ")
+    }
 }
 
 impl Catalog {
@@ -135,14 +171,7 @@ impl Catalog {
             Json::Bool(false) => Verdict::Invalid,
             _ => Verdict::Unknown,
         };
-        let remark = match (results.crashed, results.interrupted) {
-            (true, _) => "a node exited".into(),
-            (_, true) => "interrupted".into(),
-            _ => match results.causes.into_iter().next().filter(|it| it.sure) {
-                Some(cause) => cause.sentence,
-                None => results.failure_kinds.join("; "),
-            },
-        };
+        let remark = results.remark();
         let options = Options::deserialize(&results.options)
             .ok()
             .filter(|it| it.challenge.is_some());

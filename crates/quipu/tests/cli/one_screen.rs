@@ -120,9 +120,13 @@ fn a_missed_limit_shows_where_the_messages_went() {
 #[test]
 #[ignore = "slow: long simulation"]
 fn a_store_does_not_solve_challenge_6() {
-    let outcome = TempDir::new().quipu("challenge 6c --node lin-txn");
+    let dir = TempDir::new();
+    let outcome = dir.quipu("challenge 6c --node lin-txn");
     assert_fits(&outcome, 1, 30);
     assert!(outcome.stdout.contains("without a store"), "{outcome:?}");
+
+    let list = dir.read("store/index.html");
+    assert!(list.contains("nodes replicate by themselves"), "{list}");
 }
 
 #[test]
@@ -142,6 +146,7 @@ fn the_pages_have_the_verdict_the_mark_and_the_command_of_the_terminal() {
     assert!(list.contains("Lost update"), "{list}");
 
     let page = dir.read(page);
+    assert!(page.contains("<title>g-counter on "), "{page}");
     let (_, marked) = outcome.line(">").split_once("ms  ").unwrap();
     assert!(
         page.contains(&format!("This step goes wrong:</b> {marked}")),

@@ -48,7 +48,7 @@ impl PageData {
             }),
             goals: checked.goals.iter().map(PageGoal::from).collect(),
             proofs: proof::proofs(&run.history, checked),
-            title: format!("{} · node {}", subject(options), labels.node),
+            title: format!("{} on {}", subject(options), labels.node),
             node: labels.node.into(),
             command: labels.command.into(),
             seed: Some(options.seed),
