@@ -33,7 +33,7 @@ export async function grade(call, program, task, plan = {}) {
   if (found.seed !== undefined && !found.problem) {
     const options = { ...task.options, seed: found.seed };
     found.report = await call("test", program, options);
-    if (found.verdict === "wrong") {
+    if (found.verdict === "wrong" || found.verdict === "slow") {
       plan.onStage?.("shrinking");
       found.failure = await call("shrink", program, options);
     }

@@ -50,8 +50,7 @@ for (const { slug, title } of readTasks()) {
     const verdict = await run(page, "Check");
     assert.match(verdict, /^Wrong|too slow/);
     await page.waitForFunction(() => !document.querySelector('.cluster:not([aria-busy="false"])'));
-    // A node that is only too slow has no wrong run to show.
-    assert.equal(await page.locator(".evidence .cluster, .evidence .picture").count(), verdict.startsWith("Wrong") ? 2 : 0);
+    assert.equal(await page.locator(".evidence .cluster, .evidence .picture").count(), 2);
 
     for (const screen of SCREENS) {
       await page.setViewportSize(screen);

@@ -124,6 +124,7 @@ test("a task states its deadline, and a slow node is told just that", () => visi
   assert.equal(await run(page, "Run"), "Correct in this run, but too slow");
   assert.match(await page.locator(".lateness").innerText(), /needed [\d.]+ s .* deadline is 2 s/);
   assert.equal(await run(page, "Check"), "Correct, but too slow");
+  assert.match(await page.locator(".story").innerText(), /here it goes wrong[^]*Cause: Late update/);
   assert.equal(await page.locator(".solved-panel").count(), 0);
 }));
 

@@ -1,7 +1,8 @@
 //! Short descriptions of messages, for diagrams and stories.
 
 use quipu_maelstrom::{Body, decode_answer, decode_body, decode_kv_request};
-use quipu_node::{MicroOperation, Value};
+use quipu_node::nodes::LeaderMessage;
+use quipu_node::{MicroOperation, PeerMessage, Value};
 use quipu_sim::Endpoint;
 
 /// A short description of a message: `add 3`, `cas total 5 -> 7`, `gossip {known: [1, 2]}`.
@@ -41,9 +42,21 @@ fn generic_label(fields: &Body) -> String {
                 MicroOperation::describe(&operations, kind == "txn_ok")
             )
         }
+        [("content", content)]
+            if kind == "custom"
+                && let Some(message) = leader_message(content) =>
+        {
+            message.to_string()
+        }
         [(_, only)] => format!("{kind} {only}"),
         _ => format!("{kind} {}", Value::map(payload)),
     }
+}
+
+/// Decodes a message of the built-in counters with a leader, which is a list of numbers.
+fn leader_message(content: &Value) -> Option<LeaderMessage> {
+    let content = content.clone();
+    LeaderMessage::of_message(&PeerMessage::Custom { content })
 }
 
 /// Cuts a text after 160 characters.
@@ -110,6 +123,12 @@ mod tests {
                 "txn_ok read 1 = null",
             ),
             (node, store, r#"{"what":1}"#, "(no type) 1"),
+            (
+                node,
+                Endpoint::Node(1),
+                r#"{"type":"custom","content":[52,1,0,2]}"#,
+                "write 2",
+            ),
         ];
         for (from, to, body, expected) in cases {
             assert_eq!(label(from, to, body), expected);

@@ -71,8 +71,33 @@ pub(crate) fn mark_culprit(options: &Options, run: &Run, steps: &Steps, checked:
             .message
             .or_else(|| request.filter(|_| !uses_store(run)));
     } else if ends_wrong {
-        checked.causes.splice(0..0, search.missed_change());
+        let missed = search.missed_change(|reader, change, is_lost| {
+            let why = if is_lost {
+                "a message was lost, and no later data arrived"
+            } else {
+                "no later data reached it"
+            };
+            format!("n{reader} never received {change}: {why}")
+        });
+        checked.causes.splice(0..0, missed);
     }
+}
+
+/// The cause of a run that only needs more time: a change that no message has carried to a node by the deadline.
+pub(super) fn late_change(options: &Options, run: &Run, steps: &Steps) -> Option<Cause> {
+    let search = Search {
+        options,
+        run,
+        steps,
+    };
+    search.missed_change(|reader, change, is_lost| {
+        let why = if is_lost {
+            "A message was lost, and the nodes must repeat it sooner"
+        } else {
+            "The nodes must send a change sooner"
+        };
+        format!("Late update: no message has carried {change} to n{reader} by the deadline. {why}")
+    })
 }
 
 /// The index of the operation to blame in an invalid run: a wrong final read, or else the first one that a check
@@ -376,8 +401,8 @@ impl Search<'_> {
     }
 
     /// An acknowledged change that never reached a final read. Marks the first lost message that could have carried it
-    /// there, or else the change itself.
-    fn missed_change(&self) -> Option<Cause> {
+    /// there, or else the change itself. `describe` gets the reader, a name of the change, and whether a message was lost.
+    fn missed_change(&self, describe: fn(u16, &str, bool) -> String) -> Option<Cause> {
         let history = &self.run.history;
         let mut readers = history.iter().filter(|op| op.is_final && op.is_ok());
         let (reader, index) = readers.find_map(|read| {
@@ -389,25 +414,14 @@ impl Search<'_> {
         })?;
 
         let mut losses = self.steps.losses.iter();
-        let (kind, message, why) =
-            match losses.find(|loss| loss.receiver == reader && loss.changes.contains(&index)) {
-                Some(loss) => (
-                    CauseKind::MessageLost,
-                    loss.message,
-                    "a message was lost, and no later data arrived",
-                ),
-                None => (
-                    CauseKind::NeverSent,
-                    *self.steps.requests.get(index)?,
-                    "no later data reached it",
-                ),
-            };
+        let loss = losses.find(|loss| loss.receiver == reader && loss.changes.contains(&index));
+        let (kind, message) = match loss {
+            Some(loss) => (CauseKind::MessageLost, loss.message),
+            None => (CauseKind::NeverSent, *self.steps.requests.get(index)?),
+        };
         let change = &history[index];
-        let sentence = format!(
-            "n{reader} never received n{}'s {}: {why}",
-            change.node,
-            change.action.name()
-        );
+        let name = format!("n{}'s {}", change.node, change.action.name());
+        let sentence = describe(reader, &name, loss.is_some());
         Some(self.cause(kind, "gossip", message, sentence))
     }
 

@@ -190,7 +190,7 @@ fn decide(
         return Ok(verdict);
     };
     Ok(match (verdict, found) {
-        (Verdict::Solved | Verdict::TooSlow(_), Some(found)) => {
+        (Verdict::Solved | Verdict::TooSlow(..), Some(found)) => {
             Verdict::Wrong(Box::new(found.failure))
         }
         (verdict, _) => {
@@ -208,7 +208,7 @@ fn run_tests_and_scenes(
     on_failure: &dyn Fn(&str),
     grade: &mut Grade,
 ) -> Result<Verdict, SubjectError> {
-    // The options of the first run that failed only because the nodes converged after the quiet time.
+    // The first run that failed only because the nodes converged after the quiet time.
     let mut first_late_run = None;
     let usual = (0..seeds.count).map(|offset| rules.options.seed.wrapping_add(offset));
     let others = usual.filter(|seed| Some(*seed) != seeds.first);
@@ -237,18 +237,11 @@ fn run_tests_and_scenes(
             ));
         }
         if failed.is_late(subject) {
-            first_late_run.get_or_insert(options);
+            first_late_run.get_or_insert((options, failed));
             continue;
         }
 
-        let failure = failed.shortest(subject, None, &mut |effort| {
-            watch(Progress {
-                stage: SHRINKING,
-                done: effort.runs,
-                total: 0,
-            })
-        })?;
-        return Ok(Verdict::Wrong(Box::new(failure)));
+        return shrink(subject, &failed, None, watch).map(Verdict::Wrong);
     }
 
     let progress = |done| Progress {
@@ -270,7 +263,7 @@ fn run_tests_and_scenes(
     grade.scenes = scenes;
     grade.table = table;
 
-    let Some(options) = first_late_run else {
+    let Some((options, failed)) = first_late_run else {
         return Ok(if unmet.is_empty() {
             Verdict::Solved
         } else {
@@ -280,11 +273,28 @@ fn run_tests_and_scenes(
 
     let late = Lateness::measure(subject, &options);
     // "Too slow" implies that the node is otherwise correct, so it applies only if all requirements are met.
-    Ok(if unmet.is_empty() {
-        Verdict::TooSlow(late)
-    } else {
-        Verdict::Unmet([unmet, vec![late.reason()]].concat())
-    })
+    if !unmet.is_empty() {
+        return Ok(Verdict::Unmet([unmet, vec![late.reason()]].concat()));
+    }
+    let failure = shrink(subject, &failed, Some(late.clone()), watch.into_inner())?;
+    Ok(Verdict::TooSlow(late, failure))
+}
+
+/// Shrinks a failed run, and reports the progress to `watch`.
+fn shrink(
+    subject: &Subject,
+    failed: &FailedRun,
+    late: Option<Lateness>,
+    watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
+) -> Result<Box<Failure>, SubjectError> {
+    let shortest = failed.shortest(subject, late, &mut |effort| {
+        watch(Progress {
+            stage: SHRINKING,
+            done: effort.runs,
+            total: 0,
+        })
+    });
+    shortest.map(Box::new)
 }
 
 /// Checks all requirements of a task on a node that has passed its test runs, and recognizes its techniques.

@@ -17,7 +17,7 @@ use serde::Serialize;
 use serde_json::{Value as Json, json};
 
 use super::SubjectError;
-use super::culprit::mark_culprit;
+use super::culprit::{late_change, mark_culprit};
 use super::deadline::{Lateness, is_late, with_long_quiet_time};
 use super::failure::Failure;
 use super::replay::{Replay, Traced};
@@ -315,6 +315,11 @@ fn describe_failure(
     } = traced;
     mark_culprit(options, &run, &steps, &mut checked);
     blame_deadline(&mut checked, late.as_ref());
+    if late.is_some() {
+        checked
+            .causes
+            .splice(0..0, late_change(options, &run, &steps));
+    }
     replay.confirm(subject, &run, &mut checked);
 
     Failure {

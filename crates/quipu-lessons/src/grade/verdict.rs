@@ -32,8 +32,8 @@ pub enum Verdict {
     Solved,
     /// The test runs pass, but the node misses these requirements.
     Unmet(Vec<String>),
-    /// The node would solve the task with a later deadline.
-    TooSlow(Lateness),
+    /// The node would solve the task with a later deadline. The failure is a short run that misses the deadline.
+    TooSlow(Lateness, Box<Failure>),
     /// A short execution or a test run fails.
     Wrong(Box<Failure>),
     /// The node does not start, crashes, or cannot be simulated.
@@ -65,8 +65,8 @@ impl Grade {
                     "Not solved yet: the node passes {runs} with random requests, but not the checks above."
                 ),
             ),
-            Verdict::TooSlow(late) => (
-                Vec::new(),
+            Verdict::TooSlow(late, failure) => (
+                failure.lines(),
                 format!("{} With more time, it passes {runs}.", late.sentence),
             ),
             Verdict::Wrong(failure) => (

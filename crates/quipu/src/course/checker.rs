@@ -159,7 +159,7 @@ fn check_task(
     }
 
     let mut lines = grade.lines();
-    if let Verdict::Wrong(failure) = &grade.verdict {
+    if let Verdict::Wrong(failure) | Verdict::TooSlow(_, failure) = &grade.verdict {
         if let Some(seed) = failure.seed {
             fs::write(&failed_seed, format!("{seed}\n"))
                 .map_err(|error| file_error("write", &failed_seed, &error))?;

@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use quipu_node::{KvRequest, Time};
-use quipu_sim::{Endpoint, Observation, TraceKind, key_of};
+use quipu_sim::{Endpoint, Observation, TraceEvent, TraceKind, key_of};
 
 use super::mark::{Mark, Mistake};
 use super::{Failure, is_stale};
-use crate::check::{Cause, CauseKind, Support};
+use crate::check::{Cause, CauseKind, Support, Validity};
+use crate::history::Action;
 use crate::model_check::cluster::Call;
 use crate::model_check::ending::Violation;
 use crate::text::escaped;
-use crate::workload::value_text;
+use crate::workload::{check, value_text};
 
 const SWAP_DOES_NOT_CREATE: &str = "The key is missing, and the swap does not ask to create it";
 
@@ -35,7 +36,7 @@ impl Failure {
             Mistake::Misread(read) => self.misread_cause(read)?,
             Mistake::EarlyReply(add) => self.early_reply_cause(add),
             Mistake::WrongAmount => self.wrong_amount_cause(mark.at)?,
-            Mistake::Decisive => decisive_cause(),
+            Mistake::Decisive => self.decisive_cause(mark.at),
             Mistake::Forgotten => forgotten_cause(),
             Mistake::AbandonedLock(call) => self.abandoned_lock_cause(call, mark.at)?,
             Mistake::UnhandledError => self.unhandled_error_cause(mark.at)?,
@@ -97,6 +98,110 @@ impl Failure {
         let sentence =
             format!("Lost update: {node} overwrote {old} with {value} in key {key}, {effect}");
         Some((CauseKind::LostUpdate, "lost-update", sentence))
+    }
+
+    /// Explains the step after which the result cannot be right. Without a store or a fault, the history shows more.
+    fn decisive_cause(&self, at: Time) -> Explanation {
+        let is_plain = self.observations().next().is_none() && self.cluster.faults.is_empty();
+        let change = self.changes().find(|call| call.invoked == at);
+        let explained = match change {
+            _ if !is_plain => None,
+            Some(change) => self
+                .conflict_cause(change)
+                .or_else(|| self.ignored_change_cause(change)),
+            None => self.erasing_message_cause(at),
+        };
+        explained.unwrap_or_else(unexplained_step_cause)
+    }
+
+    /// Explains a decisive change that is concurrent with an earlier one of another node.
+    fn conflict_cause(&self, change: &Call) -> Option<Explanation> {
+        let Call { node, action, .. } = change;
+        let other = self.changes().find(|other| {
+            other.node != *node
+                && other.invoked < change.invoked
+                && self.news(other, *node, change.invoked).next().is_none()
+        })?;
+        let sentence = format!(
+            "Concurrent changes: n{node} handles `{action}` before it has heard of n{}'s `{}`, and the result of both is \
+             wrong. A change must not replace what its node has not seen",
+            other.node, other.action
+        );
+        Some((CauseKind::LostUpdate, "lost-update", sentence))
+    }
+
+    /// Explains a decisive change without which the history is right, if the last reader has heard from its node.
+    fn ignored_change_cause(&self, change: &Call) -> Option<Explanation> {
+        let Call { node, action, .. } = change;
+        let is_wrong = self.checked().workload().validity == Validity::Invalid;
+        let read = self
+            .cluster
+            .calls
+            .last()
+            .filter(|call| call.is_final && is_wrong)?;
+        self.news(change, read.node, read.invoked)
+            .find(|event| event.from == Endpoint::Node(*node))?;
+
+        let mut history = self.cluster.history();
+        history.retain(|op| op.invoked != change.invoked);
+        let without = check(&self.cluster.spec().options, &history, &[]);
+        let sentence = format!(
+            "Ignored change: n{} ends as if `{action}` had never happened, although it hears from n{node} afterwards. \
+             The messages must carry each change, and the merge must apply it",
+            read.node
+        );
+        let is_shown = without.workload().validity != Validity::Invalid;
+        is_shown.then_some((CauseKind::NeverSent, "gossip", sentence))
+    }
+
+    /// Explains a decisive message between nodes, if the sum lacks one of several overlapping adds and no message is lost.
+    fn erasing_message_cause(&self, at: Time) -> Option<Explanation> {
+        let trace = &self.recording.trace;
+        let is_lost = |event: &TraceEvent| matches!(event.kind, TraceKind::Lost(_));
+        let message = self.deliveries().find(|event| event.at == at)?;
+        let lost = self
+            .changes()
+            .find(|call| matches!(call.action, Action::Add(delta) if self.lacks(delta.into())))?;
+        let rival = self.changes().find(|other| {
+            other.invoked != lost.invoked && !other.precedes(lost) && !lost.precedes(other)
+        })?;
+
+        let sentence = format!(
+            "Lost update: `{}` overlaps with `{}`, and is lost when {} handles this message from {}. A new sum must not \
+             replace one that has changed since it was read",
+            lost.action, rival.action, message.to, message.from
+        );
+        (!trace.iter().any(is_lost)).then_some((CauseKind::LostUpdate, "lost-update", sentence))
+    }
+
+    /// The acknowledged calls other than reads.
+    fn changes(&self) -> impl Iterator<Item = &Call> {
+        let calls = self.cluster.calls.iter();
+        calls.filter(|call| call.action != Action::Read && call.result().is_some())
+    }
+
+    /// The arrivals of messages between nodes.
+    fn deliveries(&self) -> impl Iterator<Item = &TraceEvent> {
+        self.recording.trace.iter().filter(|event| {
+            matches!(event.kind, TraceKind::Received | TraceKind::Duplicated)
+                && matches!(
+                    (event.from, event.to),
+                    (Endpoint::Node(_), Endpoint::Node(_))
+                )
+        })
+    }
+
+    /// The messages that may have told a node of a change before a time: those from other nodes that were sent after it.
+    fn news(&self, change: &Call, node: u16, until: Time) -> impl Iterator<Item = &TraceEvent> {
+        let trace = &self.recording.trace;
+        // Messages are numbered in the order of sending.
+        let first = trace
+            .iter()
+            .find(|event| event.kind == TraceKind::Sent && event.at >= change.invoked)
+            .map_or(u64::MAX, |event| event.id);
+        self.deliveries().filter(move |event| {
+            event.to == Endpoint::Node(node) && event.id >= first && event.at < until
+        })
     }
 
     fn doubled_add_cause(&self, at: Time, amount: i128) -> Option<Explanation> {
@@ -263,7 +368,7 @@ fn overtaken_fence_cause(node: u16) -> Explanation {
     (CauseKind::StaleAnswer, "stale-reads", sentence)
 }
 
-fn decisive_cause() -> Explanation {
+fn unexplained_step_cause() -> Explanation {
     let sentence = "Decisive step: the execution can still end well before the marked step, and cannot after it. Look at what \
                     its node overwrites or forgets there";
     (CauseKind::Unexplained, "", sentence.into())

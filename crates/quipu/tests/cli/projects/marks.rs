@@ -24,13 +24,10 @@ type Claim = (&'static str, &'static str, &'static str);
 /// The claim of a story without a mark.
 const NO_MARK: &str = "(no mark)";
 
-/// The claim of a program that is only too slow, and so has no story.
-const NO_CAUSE: &str = "(no cause)";
-
 /// The cause of a replica whose value is wrong after the marked step.
 const WRONG_VALUE: &str = "the marked step";
 
-/// The starter of `tick-only` is only too slow. The others with a mark on a request go wrong in its handler.
+/// The starters of `tick-only` and `local-reads` do not send an add. The others with a mark on a request go wrong in its handler.
 const STARTERS: &[Claim] = &[
     (
         "lost-update",
@@ -73,7 +70,7 @@ const STARTERS: &[Claim] = &[
         "n0 sends n1: changed 2",
         "Total overwritten",
     ),
-    ("tick-only", NO_MARK, NO_CAUSE),
+    ("tick-only", "to add", "Late update"),
     ("half-merged", "n1 sends n0: merge", WRONG_VALUE),
     ("fixed-point", "asks n0 to add", WRONG_VALUE),
 ];
@@ -251,7 +248,7 @@ const BUILT_IN: &[Claim] = &[
         "n0 tells c6 that the add is done",
         "Early reply",
     ),
-    ("leader-lossy", "n1 sends n0: custom [52", "Decisive step"),
+    ("leader-lossy", "n1 sends n0: write 2", "Lost update"),
     (
         "cas --fence identity",
         "n1 reads key counter, and seq-kv answers that the key has no value yet, although",
@@ -270,12 +267,12 @@ const BUILT_IN: &[Claim] = &[
     (
         "or-set --without context",
         "asks n0 to remove 7",
-        "Decisive step",
+        "Ignored change",
     ),
     (
         "cart --without additions",
         "asks n1: add_item",
-        "Decisive step",
+        "Concurrent changes",
     ),
 ];
 
@@ -314,8 +311,8 @@ fn assert_claims(claims: &[Claim], stories: impl IntoIterator<Item = (String, St
             (Some((step, _)), [line]) => line.contains(step),
             _ => false,
         };
-        let is_right =
-            has_mark && claim.is_some_and(|(_, it)| cause.unwrap_or(NO_CAUSE).starts_with(it));
+        let is_right = has_mark
+            && claim.is_some_and(|(_, it)| cause.is_some_and(|cause| cause.starts_with(it)));
         // The length of a quiet time differs between tasks, and explains nothing.
         let has_one_wording = !story.contains("30.0 s") && !story.contains("180.0 s");
         if !is_right || !has_one_wording {
