@@ -5,11 +5,10 @@
 //
 // `node tests/committed.mjs` needs neither packages nor a browser.
 
-import { gunzipSync } from "node:zlib";
-
 import { inputsMark } from "../inputs.mjs";
-import { part, readStored } from "../stored.mjs";
+import { readStored } from "../stored.mjs";
 import { compare, quipu } from "./native.mjs";
+import { startSimulator } from "./stored-simulator.mjs";
 
 const CURE = "Build it with `cargo xtask web`, and commit crates/quipu/src/commands/learn/page.";
 
@@ -21,16 +20,8 @@ if (!page.includes(inputsMark())) {
 // A missing program is not a fault of the page.
 quipu();
 
-// The worker's script, with this process in place of a browser's worker.
-let answer;
-const self = { postMessage: (message) => answer(message) };
-new Function("self", part(page, "worker"))(self);
-await self.onmessage({ data: { module: gunzipSync(Buffer.from(part(page, "module"), "base64")) } });
-
-const test = (...args) => new Promise((resolve, reject) => {
-  answer = ({ result, error }) => (error === undefined ? resolve(result) : reject(new Error(error)));
-  self.onmessage({ data: { call: "test", args } });
-});
+const call = await startSimulator(page);
+const test = (...args) => call("test", ...args);
 
 try {
   console.log(`the committed course has the current sources, and the results of the program in ${await compare(test)} runs`);

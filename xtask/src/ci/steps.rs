@@ -216,7 +216,7 @@ pub(super) const RELEASE: &[Step] = &[
     step("verdicts", "Judge every algorithm with every habit and launcher, for challenge 4 and the CRDT tasks",
         &[CC, GO, JDK, NODE, PYTHON, RUBY], verdicts).reading(HARNESS),
     step("luck", "Run the official test with 200 seeds on each counter with a timer that passes challenge 4", &[NODE], luck)
-        .reading(HARNESS).computing(),
+        .reading(COURSE).computing(),
     step("samples", "Run the server's simulator without CI's ceiling on seeds", &[], samples)
         .reading(Inputs::of(groups::STORE)).computing(),
     step("new-seeds", "Run the server's simulator on new, random seeds for 15 minutes", &[], new_seeds)

@@ -7,10 +7,9 @@ use std::env;
 use super::algorithms::{Algorithm, PERIODS};
 use super::habits::Habit;
 use super::quipu;
+use crate::TempDir;
 
 const CHALLENGE: &str = "challenge 4 --virtual --bin p";
-
-const OFFICIAL: &str = "explore -w g-counter --node-count 3 --rate 100 --time-limit 20 --nemesis partition --virtual --bin p";
 
 #[test]
 #[ignore = "needs node"]
@@ -35,6 +34,25 @@ fn a_wrong_timer_is_refused_with_its_cause() {
     }
 }
 
+/// The number of seeds for which the project `p` fails the official test, in the simulator of the course's page.
+fn official_failures(dir: &TempDir, seeds: u32) -> u32 {
+    let script = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../web/tests/official-seeds.mjs"
+    );
+    let outcome = crate::run("node", &[script, "p/node.js", &seeds.to_string()], &dir.0);
+    let failures = outcome.stdout.trim().parse();
+    failures.unwrap_or_else(|_| panic!("{outcome:?}"))
+}
+
+#[test]
+#[ignore = "needs node"]
+fn the_official_test_fails_a_flaky_counter_only_sometimes() {
+    let dir = Algorithm::timer("repair by a write", 50).project(Habit::None);
+    let failures = official_failures(&dir, 20);
+    assert!((1..20).contains(&failures), "{failures}");
+}
+
 /// Checks the checker: a counter that passes the challenge must pass the official test with each seed.
 #[test]
 #[ignore = "needs node"]
@@ -46,7 +64,7 @@ fn no_counter_passes_the_challenge_that_the_official_test_sometimes_fails() {
             200,
         )
     } else {
-        (vec![Algorithm::timer("poll with a fence", 5000)], 2)
+        (vec![Algorithm::timer("poll with a fence", 5000)], 20)
     };
 
     let mut wrong = Vec::new();
@@ -55,12 +73,15 @@ fn no_counter_passes_the_challenge_that_the_official_test_sometimes_fails() {
         let dir = algorithm.project(Habit::None);
         let challenge = quipu(&dir, CHALLENGE);
         let passes = challenge.code == Some(0);
-        let official = passes.then(|| quipu(&dir, &format!("{OFFICIAL} --seeds {seeds}")));
+        let failures = passes.then(|| official_failures(&dir, seeds));
 
-        let is_flaky = official.as_ref().is_some_and(|it| it.code != Some(0));
-        println!("{name}: passes {passes}, flaky {is_flaky}");
-        if is_flaky || passes != algorithm.is_correct() {
-            wrong.push(format!("{name}: {challenge:?}\n{official:?}"));
+        let verdict = failures.map_or_else(
+            || "is refused".to_owned(),
+            |failures| format!("passes, and fails {failures} of {seeds} official runs"),
+        );
+        println!("{name}: {verdict}");
+        if failures > Some(0) || passes != algorithm.is_correct() {
+            wrong.push(format!("{name} {verdict}: {challenge:?}"));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
