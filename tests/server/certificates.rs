@@ -95,7 +95,7 @@ fn version_1_and_byte_order_marks_work_and_refused_clients_are_logged() {
     fs::write(dir.path().join("trusted/1.0"), read("ca.crt")).unwrap();
     let options = "--tls-cert-file all.pem --tls-key-file all.pem --tls-ca-cert-dir trusted --tls-protocols TLSv1.3";
     let site = spawn_server(&dir, &format!("--port {port} {options}"));
-    site.client(port);
+    site.until_logged("listens on");
 
     let connect = |more: &str| {
         openssl(

@@ -94,7 +94,7 @@ fn a_home_whose_clock_jumps_keeps_keys_and_locks() {
 #[ignore = "needs faketime"]
 fn a_site_that_starts_with_a_wrong_clock_uses_the_right_time_and_does_not_become_the_home() {
     for offset in ["+1h", "-1h"] {
-        let mut paris = Site::start("paris", "");
+        let mut paris = Site::start("paris", "--merge old new");
         let host = Host::new(offset);
         paris.client().expect(&[("SET old v EX 600", "+OK")]);
 

@@ -70,7 +70,11 @@ fn a_failed_fsync_is_logged_and_loses_nothing() {
 fn waitaof_does_not_count_a_site_whose_fsync_hangs_or_fails() {
     let tools = temp_dir();
     let wrapper = build_failing_sync_wrapper(&tools);
-    let paris = Site::start_as(wrapper.as_os_str(), "paris", "--fsync no");
+    let paris = Site::start_as(
+        wrapper.as_os_str(),
+        "paris",
+        "--fsync no --consistency decisions",
+    );
     let options = format!("--fsync no --peer 127.0.0.1:{}", paris.port);
     let tokyo = Site::start_as(wrapper.as_os_str(), "tokyo", &options);
     tokyo.until_member();
@@ -157,7 +161,7 @@ fn info_reports_the_disk_errors_of_every_range() {
 #[test]
 #[ignore = "slow: waits in real time"]
 fn a_site_that_cannot_write_still_sends_what_a_returning_site_lacks() {
-    let paris = Site::start("paris", "");
+    let paris = Site::start("paris", "--consistency decisions");
     let mut tokyo = Site::join("tokyo", &paris);
     tokyo.until_member();
     tokyo.kill();

@@ -19,9 +19,7 @@ fn start_proxied_sites() -> ([Site; 2], [Proxy; 2]) {
         &format!("{} --peer 127.0.0.1:{}", options[1], proxies[0].port),
     );
     proxies[1].set_target(tokyo.port);
-    tokyo
-        .client()
-        .until("EXISTS k", |reply| reply.starts_with(':'));
+    tokyo.until_member();
     ([paris, tokyo], proxies)
 }
 

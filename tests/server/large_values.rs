@@ -54,7 +54,7 @@ fn check_value_and_memory(site: &Site, idle: u64, read: &str, value: &[u8]) {
 #[test]
 #[ignore = "slow: large data"]
 fn a_string_is_written_replicated_replaced_saved_and_recovered() {
-    let mut paris = Site::start("paris", "");
+    let mut paris = Site::start("paris", "--consistency decisions --failover no");
     let mut tokyo = Site::join("tokyo", &paris);
     tokyo.until_member();
     let idle = peak_memory_mb(&paris);
@@ -87,7 +87,7 @@ fn a_string_is_written_replicated_replaced_saved_and_recovered() {
 fn a_string_is_not_copied_when_it_is_received_sent_or_skipped_for_a_restarted_site() {
     let proxy = Proxy::start();
     let announce = format!("--announce 127.0.0.1:{}", proxy.port);
-    let paris = Site::start("paris", &announce);
+    let paris = Site::start("paris", &format!("{announce} --merge k"));
     proxy.set_target(paris.port);
     let mut tokyo = Site::start(
         "tokyo",

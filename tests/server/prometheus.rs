@@ -78,7 +78,7 @@ impl Prometheus {
 #[ignore = "needs prometheus"]
 fn every_panel_of_the_dashboard_shows_something() {
     let program = tool("prometheus");
-    let paris = Site::start("paris", "--maxmemory 1gb --failover");
+    let paris = Site::start("paris", "--maxmemory 1gb");
     let tokyo = Site::join("tokyo", &paris);
     let _oslo = Site::join("oslo", &paris);
     let prometheus = Prometheus::start(&program, &[&paris, &tokyo]);

@@ -105,7 +105,7 @@ fn lost_units_are_reported_until_they_are_reclaimed_or_written_off() {
         );
     };
     expect("reclaim", false, "tokyo may know of further sales");
-    expect("forget tokyo", true, "");
+    expect("forget tokyo --force", true, "");
     expect("doctor", false, "tickets (300), seats in database 2 (7)");
     assert_eq!(paris.metric("quipu_stock_lost_units"), 307);
 
@@ -208,9 +208,9 @@ fn a_copy_that_ran_beside_its_original_never_takes_over_its_units() {
         crate::backups::expect_exit(&site, &format!("restore --data data {options}"), 0);
         "lima".clone_into(&mut site.name);
         site.restart();
-        let refusal = "-UNREACHABLE 0 left at reachable sites; no link to paris (5)";
+        let shares = r#"*["left" :5 "here" :0 "others" *["paris" :5] "lost" :0]"#;
         site.client()
-            .expect(&[("QUIPU.STOCK TAKE tickets 1", refusal)]);
+            .expect(&[("QUIPU.STOCK SHOW tickets", shares)]);
         site.kill();
     }
 }

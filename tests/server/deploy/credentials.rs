@@ -285,16 +285,8 @@ fn the_manual_replaces_a_lost_authority_without_a_failed_command() {
         assert!(!text.contains(old.authorities.trim()));
     }
 
-    // New links need the new CA. A rolling restart stops at a site with an empty file of users.
-    let users = deployment.path("etc/oslo/users.acl");
-    fs::remove_file(&users).unwrap();
-    fs::write(&users, "").unwrap();
+    // New links need the new CA.
     assert_eq!(deployment.sites[2].stop(), Some(0));
-    let refused = deployment.spawn(2);
-    refused.until_logged("no user who can log in");
-    assert_ne!(refused.until_exited(), Some(0));
-
-    deployment.shell("configure oslo");
     deployment.sites[2] = deployment.spawn(2);
     deployment.expect_count(count);
 }

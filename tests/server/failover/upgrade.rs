@@ -24,7 +24,7 @@ fn a_directory_of_format_5_opens_and_elects() {
     );
 
     let mut tokyo = Site::start_in(dir, "tokyo", "");
-    quipu(&tokyo, "forget paris");
+    quipu(&tokyo, "forget paris --force");
     let others = ["lima", "rome"].map(|name| Site::join(name, &tokyo));
 
     // The cluster keeps its mode and its fixed home, until the doctor's commands change them.

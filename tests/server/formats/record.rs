@@ -113,7 +113,7 @@ pub(super) fn fill_log(site: &Site) {
 /// Records a link between two sites, and the data directory of the second one, with a torn last record in its WAL.
 /// Returns the format.
 fn record_linked_sites(set: &Path) -> u8 {
-    let mut paris = Site::start("paris", ANNOUNCE_NOTHING);
+    let mut paris = start_first_site();
     fill(&paris, 0);
     leave_tombstone(&paris);
 
@@ -178,6 +178,14 @@ fn record_linked_sites(set: &Path) -> u8 {
     head[8]
 }
 
+/// Starts the home of a cluster whose keys merge. A site that later opens the recording is alone, so no key may need that home.
+fn start_first_site() -> Site {
+    Site::start(
+        "paris",
+        &format!("{ANNOUNCE_NOTHING} --consistency decisions"),
+    )
+}
+
 /// Removes the counter of a forgotten site. That site may return, so later snapshots have a tombstone.
 fn leave_tombstone(site: &Site) {
     let mut oslo = Site::join("oslo", site);
@@ -237,11 +245,7 @@ fn record_ranges(set: &Path) {
 /// Records the files of NATS, with a snapshot and the messages after it.
 fn record_shared_log(set: &Path) {
     let mut nats = Nats::start();
-    // A site that later reads this log is alone, so no key may need the home.
-    let mut paris = Site::start(
-        "paris",
-        &format!("{ANNOUNCE_NOTHING} --consistency decisions"),
-    );
+    let mut paris = start_first_site();
     // Messages cannot carry this FLUSHALL, so the site starts the shared log with a snapshot.
     paris
         .client()

@@ -43,12 +43,10 @@ fn a_move_survives_changed_flags_a_lost_disk_and_a_replaced_machine() {
     drop(bob);
     let cem = Machine::holding(&nats, "cem", "1");
     until_caught_up(&cem, "1,2");
-    expect_exit(
-        &cem,
-        &format!("home cem --force --server 127.0.0.1:{}", cem.port),
-        0,
-        "",
-    );
+    let force = format!("home cem --force --server 127.0.0.1:{}", cem.port);
+    wait_for("the forced move", || {
+        (crate::run_quipu(&cem.dir, &force).0 == Some(0)).then_some(())
+    });
     check(&cem);
 }
 

@@ -280,7 +280,7 @@ fn a_restored_site_removes_nothing_until_it_has_caught_up() {
 
     let mut client = paris.client();
     let is_refused = |reply: &str| reply.contains("LOADING this site was restored");
-    for line in ["GETSET k 0", "DEL k", "FLUSHALL"] {
+    for line in ["SET k 0", "DEL k", "FLUSHALL"] {
         assert!(is_refused(&client.call(line)), "{line}");
     }
     client.expect(&[
@@ -296,7 +296,7 @@ fn a_restored_site_removes_nothing_until_it_has_caught_up() {
 
     tokyo.options = format!("--peer 127.0.0.1:{}", paris.port);
     tokyo.restart();
-    let previous = client.until("GETSET k 0", |reply| !is_refused(reply));
+    let previous = client.until("GETSET k 0", |reply| !reply.starts_with("-LOADING"));
     assert_eq!(previous, "\"new\"");
     client.expect(&[("GET n", "\"2\"")]);
     until_probe(metrics, "/ready", " 200 ");

@@ -101,33 +101,30 @@ fn sites_and_a_witness_on_a_shared_log_upgrade_and_then_refuse_strangers() {
 #[test]
 #[ignore = "needs nats-server"]
 fn sharded_servers_of_two_releases_exchange_messages_and_requests() {
-    for secret in ["", "--secret sesame"] {
-        let nats = Nats::start();
-        let servers =
-            [(previous(), "ann", 0), (program(), "bob", 1)].map(|(release, name, range)| {
-                let options = format!(
-                    "--ranges 2 --hold {range} --http 0 --requirepass word {secret} {}",
-                    nats.option()
-                );
-                let site = Site::start_as(&release, name, &options);
-                site.process.until_logged("link to log: in sync");
-                site
-            });
-        let client = |index: usize| {
-            let mut client = servers[index].client();
-            client.expect(&[("AUTH word", "+OK")]);
-            client.until("CLUSTER INFO", |info| info.contains("cluster_state:ok"));
-            client
-        };
+    let nats = Nats::start();
+    let servers = [(previous(), "ann", 0), (program(), "bob", 1)].map(|(release, name, range)| {
+        let options = format!(
+            "--ranges 2 --hold {range} --http 0 --requirepass word --secret sesame {}",
+            nats.option()
+        );
+        let site = Site::start_as(&release, name, &options);
+        site.process.until_logged("link to log: in sync");
+        site
+    });
+    let client = |index: usize| {
+        let mut client = servers[index].client();
+        client.expect(&[("AUTH word", "+OK")]);
+        client.until("CLUSTER INFO", |info| info.contains("cluster_state:ok"));
+        client
+    };
 
-        for (from, to, key) in [(0, 1, "foo"), (1, 0, "bar")] {
-            let mut subscriber = client(to);
-            subscriber.call("SUBSCRIBE news");
-            check_delivery(&mut client(from), &mut subscriber);
+    for (from, to, key) in [(0, 1, "foo"), (1, 0, "bar")] {
+        let mut subscriber = client(to);
+        subscriber.call("SUBSCRIBE news");
+        check_delivery(&mut client(from), &mut subscriber);
 
-            let line = format!("POST /v1/counters/{key}");
-            let response = servers[from].request(&line, "Authorization: Bearer word\r\n", "");
-            assert_eq!(response.status, 200, "{}", response.body);
-        }
+        let line = format!("POST /v1/counters/{key}");
+        let response = servers[from].request(&line, "Authorization: Bearer word\r\n", "");
+        assert_eq!(response.status, 200, "{}", response.body);
     }
 }

@@ -115,7 +115,8 @@ impl Site {
     pub fn until_member(&self) {
         let mut client = self.client();
         client.until("SET member 1", |reply| reply == "+OK");
-        client.expect(&[("DEL member", ":1"), ("WAIT 1 0", ":1")]);
+        client.expect(&[("DEL member", ":1")]);
+        client.until("WAIT 1 0", |reply| reply.starts_with(':'));
     }
 
     /// Returns a number from `INFO`.

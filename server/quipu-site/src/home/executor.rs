@@ -601,6 +601,10 @@ impl Caller for TaskCaller<'_> {
             store.homes.interim.record_decision();
         }
 
+        if !self.is_in_script {
+            command.count_lookups(store, database, &args[1..]);
+        }
+
         let mut run = |out: &mut dyn Output| match source {
             Some(source) => draft::run(store, source, database, command, &args[1..], out),
             None => quipu_store::run(store, database, command, &args[1..], out),

@@ -320,12 +320,12 @@ fn memory_limit(server: &Server, range: u16) -> Option<u64> {
     })
 }
 
-/// Returns the memory use, with the large values that only frames hold. A transaction frees none of those until it ends.
+/// Returns the memory use, with the changes that wait for a commit. A transaction frees none of those until it ends.
 fn used_memory(server: &Server, range: u16) -> u64 {
-    let used = server
-        .shard(range)
-        .map_or(0, |shard| shard.used_memory(&server.global));
-    used + SharedBytes::memory_in_transit() as u64
+    server.shard(range).map_or(0, |shard| {
+        let changes = shard.host.site().pending_memory() + SharedBytes::memory_in_transit();
+        shard.used_memory(&server.global) + changes as u64
+    })
 }
 
 /// Runs the command that stores the errors of a batch, and discards its reply. Does nothing if there is no such

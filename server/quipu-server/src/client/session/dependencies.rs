@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use quipu_site::{Dependency, Task, WalOffset};
-use quipu_store::CommandSpec;
+use quipu_store::{CommandSpec, flag};
 
 use crate::registry::Outgoing;
 use crate::server::Shards;
@@ -74,12 +74,16 @@ impl Dependencies {
 
     /// Records that a command is about to run at this site. Writes of the store have their own record, and the commands
     /// of a transaction come here one by one.
+    ///
+    /// Commands that report on the server or stop a script show no keys. They are needed most while nothing gets durable.
     #[inline]
     pub(super) fn record_command(&mut self, command: &CommandSpec) {
         self.has_access |= if command.is_store() {
             !command.writes
         } else {
-            !matches!(command.group.name, "connection" | "pubsub" | "transactions")
+            !(matches!(command.group.name, "connection" | "pubsub" | "transactions")
+                || matches!(command.name, "info" | "quipu.members")
+                || command.has(flag::ALLOW_BUSY | flag::BESIDE_SCRIPTS))
         };
     }
 
