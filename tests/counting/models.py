@@ -212,7 +212,8 @@ class Metering(Model):
 
     def other_sites(self, site: Any) -> int:
         cluster = self.clients.cluster
-        return 0 if cluster.setup.is_production or site is self.clients.connected.get(cluster.home()) else len(REGIONS) - 1
+        is_safe = cluster.setup.is_production or site is self.clients.connected.get(cluster.home())
+        return 0 if is_safe else len(REGIONS) - 1
 
     def flush(self, site: Any, statements: int = -1) -> None:
         with closing(self.connect()) as sql, suppress(FlusherKilled):

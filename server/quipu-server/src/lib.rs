@@ -254,15 +254,16 @@ fn run(
     let sizes = ranges
         .iter()
         .map(|range| bytes_to_load(&config.directory(*range)));
-    let size = sizes.sum();
-    let mut early_clients = if size == 0 && !lacks_secret {
+    let stored_bytes = sizes.sum();
+    let mut early_clients = if stored_bytes == 0 && !lacks_secret {
         first_start::wait_for_members(&runtime, &ports, &config)?
     } else {
         Vec::new()
     };
-    let (loaded, mut arrivals) = loading::run(&runtime, &ports, &logger, size, |on_read| {
-        start::open_all(&config, port, &ranges, &logger, &mut notes, on_read)
-    })?;
+    let (loaded, mut arrivals) =
+        loading::run(&runtime, &ports, &logger, stored_bytes, |on_read| {
+            start::open_all(&config, port, &ranges, &logger, &mut notes, on_read)
+        })?;
     let Some((shards, opened)) = loaded else {
         return Ok(());
     };
