@@ -1,7 +1,7 @@
 //! Scripted runs about the syncs that replies, frames and new sites wait for.
 
 use quipu_site::Role::Voter;
-use quipu_site::Site;
+use quipu_site::{Site, Wal as _};
 use quipu_store::Mode;
 
 use crate::cluster::Cluster;
@@ -119,7 +119,12 @@ fn a_reply_about_strong_keys_waits_only_for_changes_that_a_power_cut_can_undo() 
                 cluster.call_and_commit(at, line);
             }
             cluster.run_work(at, work);
-            cluster.run(100).map(|()| !cluster.clients.waits.is_empty())
+            cluster.run(100)?;
+
+            // Some seeds sync in spite of the stall. Only a reply before that counts.
+            let wal = cluster.host(at).wal();
+            let is_unsynced = wal.synced() < wal.end();
+            Ok::<_, String>(is_unsynced && !cluster.clients.waits.is_empty())
         };
         assert!(is_answered(None, Work::Push)? && is_answered(None, Work::Read)?);
         assert!(!is_answered(None, Work::Script)?, "its key is not strong");
