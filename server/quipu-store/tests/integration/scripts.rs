@@ -300,7 +300,10 @@ fn commands_count_for_the_memory_of_a_script() {
         let mut store = store();
         store.scripts.set_max_memory(Some(1));
         let reply = eval(&mut store, &format!("{text} {script}"));
-        assert!(store.pending_frames.unsent_memory() < 128 << 20, "{script}");
+        // The changes share one buffer, whose capacity doubles.
+        let frames = &store.pending_frames;
+        assert!(frames.uncommitted_bytes() < 70 << 20, "{script}");
+        assert!(frames.unsent_memory() < 140 << 20, "{script}");
         assert!(reply.contains(error), "{script}: {reply:.100}");
     }
 }
