@@ -14,7 +14,7 @@ use crate::replica::{Cx, members};
 use crate::replication::{Peers, Syncs};
 
 /// The time for which a member is expected to record a join, in milliseconds.
-const PATIENCE: u64 = 3000;
+const MAX_WAIT: u64 = 3000;
 
 /// The reason why a new member accepts no writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,7 +108,7 @@ impl Join {
         };
         if others.iter().any(has_recorded) {
             None
-        } else if cx.now.monotonic < request.since + PATIENCE {
+        } else if cx.now.monotonic < request.since + MAX_WAIT {
             Some(JoinPending::Recent)
         } else {
             Some(JoinPending::Unrecorded)

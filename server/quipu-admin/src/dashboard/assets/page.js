@@ -24,7 +24,7 @@ const LEVEL = 92;
 const TRAVEL = 700;
 
 /** Time after which a command without an answer is shown as waiting, in milliseconds. */
-const PATIENCE = 300;
+const BUSY_DELAY = 300;
 
 /** @type {State | null} */
 let state = null;
@@ -89,7 +89,7 @@ async function send(path, body = "") {
  * @param {HTMLButtonElement} button @param {number} site @param {string} command
  */
 async function sendCommand(button, site, command) {
-  const timer = setTimeout(() => { button.ariaBusy = "true"; }, PATIENCE);
+  const timer = setTimeout(() => { button.ariaBusy = "true"; }, BUSY_DELAY);
   await send(`/sites/${site}/commands`, command);
   clearTimeout(timer);
   button.ariaBusy = null;
