@@ -9,9 +9,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::borrow::Borrow;
 use core::fmt;
-use core::hash::Hash;
+use core::hash::{Hash, Hasher};
 
-use annotation::Status;
+use annotation::{Receipt, Status};
 use goods::Goods;
 use line::{Line, OpenOrders};
 pub use shipment::Shipment;
@@ -75,7 +75,8 @@ use crate::{
 /// # Cost
 /// A line keeps history until it is set, removed or ordered.
 ///
-/// For n products, a checkout visits all of them, and other changes take O(log n). Each addition takes about 100 bytes
+/// For n products in the cart, a checkout visits all of them, and other changes take O(log n). Products of earlier orders
+/// take only space. Each addition takes about 100 bytes
 /// until the line is next set, removed or ordered, and a decrement stays as long. Reading a line with decrements takes
 /// O(c log c) for its c changes. A product keeps up to 18 receipts of fulfilled orders, and as many of other closed ones.
 /// The oldest stands for all before it, with one entry for each replica. It also keeps those of the last 4 cancelled orders.
@@ -85,8 +86,9 @@ use crate::{
 /// [`BoundedCounter`](crate::BoundedCounter).
 ///
 /// *Source:* `DeCandia` et al., *Dynamo*, 2007, for the cart that loses no addition.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Cart<K> {
+    /// The lines that have only receipts are hidden.
     lines: OrMap<K, Line>,
     orders: DotFun<Order<K>>,
 }
@@ -226,7 +228,11 @@ impl<K: Clone + Ord> Cart<K> {
 
     /// Removes all products and returns the delta. The orders stay, and so do additions that are not known here.
     pub fn clear(&mut self, writer: &mut Writer<'_>) -> Self {
-        self.remove_dots(writer, &self.lines.dots(), &self.content_dots());
+        let mut live = CausalContext::default();
+        for line in self.lines.values() {
+            live.join(&line.dots());
+        }
+        self.remove_dots(writer, &live, &self.content_dots());
         Self::default()
     }
 
@@ -333,6 +339,12 @@ impl<K: Clone + Ord> Cart<K> {
         content
     }
 
+    /// The receipts of all products, each with its dot.
+    fn receipts(&self) -> impl Iterator<Item = (Dot, Receipt)> {
+        let lines = self.lines.stored_entries();
+        lines.flat_map(|(_, line)| line.receipts())
+    }
+
     /// The products in the cart, each with the sources of its units.
     fn goods(&self) -> Vec<(K, Goods)> {
         let open = self.open_orders();
@@ -369,7 +381,7 @@ impl<K: Clone + Ord> Cart<K> {
             let changed = self.update_line(writer, product, |line, writer| {
                 line.add_receipt(writer, order, status, goods, known.clone(), &open)
             })?;
-            for (product, line) in changed.lines.iter() {
+            for (product, line) in changed.lines.stored_entries() {
                 delta.lines.insert_new(product.clone(), line.clone());
             }
         }
@@ -516,12 +528,21 @@ impl<K: Clone + Ord> DotStore for Cart<K> {
     /// The receipts of ordered goods. Those of shipped goods stay, because a duplicate would be due without them.
     fn metadata_dots(&self) -> CausalContext {
         let mut dots = CausalContext::default();
-        for (dot, receipt) in self.lines.values().flat_map(Line::receipts) {
+        for (dot, receipt) in self.receipts() {
             if receipt.status != Status::Shipped {
                 dots.insert(dot);
             }
         }
         dots
+    }
+}
+
+impl<K: Hash + Ord> Hash for Cart<K> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let lines = self.lines.stored_entries();
+        lines.len().hash(state);
+        lines.for_each(|line| line.hash(state));
+        self.orders.hash(state);
     }
 }
 
@@ -573,8 +594,9 @@ mod wire {
     use crate::{DotFun, DotStore, OrMap};
 
     #[derive(Serialize)]
-    #[serde(rename = "Cart")]
+    #[serde(rename = "Cart", bound = "K: Serialize + Ord")]
     struct Parts<'a, K> {
+        #[serde(serialize_with = "OrMap::serialize_sorted")]
         lines: &'a OrMap<K, Line>,
         orders: &'a DotFun<Order<K>>,
     }
@@ -590,7 +612,7 @@ mod wire {
         orders: DotFun<Order<K>>,
     }
 
-    impl<K: Serialize> Serialize for Cart<K> {
+    impl<K: Serialize + Ord> Serialize for Cart<K> {
         /// Serializes as `{"lines": {product: [added, set, notes]}, "orders": [[dot, order]]}`.
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
             Parts {

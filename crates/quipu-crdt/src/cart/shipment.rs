@@ -108,7 +108,7 @@ impl<K: Clone + Ord> Cart<K> {
     /// The open or cancelled order whose dot is displayed as `name`.
     #[doc(hidden)]
     pub fn order_named(&self, name: &str) -> Option<Dot> {
-        let receipts = self.lines.values().flat_map(Line::receipts);
+        let receipts = self.receipts();
         let cancelled = receipts.filter(|(_, receipt)| receipt.status == Status::Cancelled);
 
         let open = self.orders().map(|(id, _)| id);
@@ -229,7 +229,7 @@ impl<K: Clone + Ord> Cart<K> {
     fn take_receipts(&mut self, writer: &mut Writer<'_>, id: Dot, products: Vec<K>) -> Contents<K> {
         let mut contents = Vec::new();
         for product in products {
-            let Some(line) = self.lines.get(&product) else {
+            let Some(line) = self.lines.stored(&product) else {
                 continue;
             };
             let mut receipts = line.receipts();
@@ -250,7 +250,7 @@ impl<K: Clone + Ord> Cart<K> {
     ) -> Result<Self, CartError> {
         let id = shipment.order;
         let mut products = Vec::new();
-        for (product, line) in self.lines.iter() {
+        for (product, line) in self.lines.stored_entries() {
             for (_, receipt) in line
                 .receipts()
                 .iter()
@@ -354,7 +354,7 @@ impl<K: Clone + Ord> Cart<K> {
 
         for (_, receipt) in self
             .lines
-            .get(product)
+            .stored(product)
             .map(Line::receipts)
             .unwrap_or_default()
         {

@@ -63,3 +63,27 @@ fn additions_to_a_cart() {
         },
     );
 }
+
+#[test]
+fn an_order_after_many_other_products() {
+    assert_growth(
+        "cart: one order after n other products",
+        "bytes allocated",
+        Growth::Flat,
+        50,
+        |products| {
+            let me = replica("a");
+            let mut cart = Causal::<Cart<u64>>::default();
+            let mut order = |product| {
+                cart.add(me, product, 1).expect("fits");
+                assert_eq!(cart.lines().count(), 1);
+                cart.checkout(me).expect("not empty");
+                for shipment in cart.shipments() {
+                    cart.fulfil(me, &shipment).expect("open");
+                }
+            };
+            (1..=products).for_each(&mut order);
+            allocated(|| order(0))
+        },
+    );
+}

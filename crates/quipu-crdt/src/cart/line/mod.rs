@@ -117,7 +117,16 @@ impl Hash for Line {
 }
 
 impl DotStore for Line {
-    crate::__dot_store_by_parts! { added set notes decrements }
+    crate::__dot_store_by_parts! { @dots added set notes decrements }
+
+    /// The cart's map hides a line of which only receipts are left, so that old products cost no time.
+    #[inline]
+    fn shows_value(&self) -> bool {
+        !self.added.is_empty()
+            || !self.set.is_empty()
+            || !self.notes.is_empty()
+            || self.receipts().len() < self.decrements.len()
+    }
 }
 
 /// A line without decrements is `[added, set, notes]`. A line with decrements is

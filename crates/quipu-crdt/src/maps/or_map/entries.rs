@@ -117,6 +117,19 @@ impl<K: Ord, S> Entries<K, S> {
     {
         self.visible.get(key).or_else(|| self.hidden()?.get(key))
     }
+
+    /// The visible and hidden values together, in the order of their keys.
+    pub(super) fn sorted(&self) -> impl ExactSizeIterator<Item = (&K, &S)> {
+        let count = self.visible.len() + self.hidden().map_or(0, SmallMap::len);
+        let mut visible = self.visible.iter().peekable();
+        let mut hidden = self.iter().skip(self.visible.len()).peekable();
+
+        (0..count).map(move |_| {
+            let is_next = |(key, _): &_| hidden.peek().is_none_or(|(other, _)| key < other);
+            let next = visible.next_if(is_next).or_else(|| hidden.next());
+            next.expect("the entries were counted")
+        })
+    }
 }
 
 impl<K, S> Entries<K, S> {

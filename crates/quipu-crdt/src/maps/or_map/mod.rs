@@ -277,6 +277,16 @@ impl<K: Ord, S> OrMap<K, S> {
         self.entries.visible().range(keys)
     }
 
+    /// The value of a key, even if it is [hidden](DotStore::shows_value).
+    pub(crate) fn stored(&self, key: &K) -> Option<&S> {
+        self.entries.get(key)
+    }
+
+    /// All keys and their values, hidden ones included, in the order of the keys.
+    pub(crate) fn stored_entries(&self) -> impl ExactSizeIterator<Item = (&K, &S)> {
+        self.entries.sorted()
+    }
+
     /// The stored key that equals `key`, and its value.
     pub(crate) fn get_key_value<Q: Ord + ?Sized>(&self, key: &Q) -> Option<(&K, &S)>
     where
@@ -501,12 +511,33 @@ pub(crate) mod wire {
         /// Serializes as a map from keys to values. JSON has no keys such as structs, so a map with such a key is a
         /// list of pairs in human-readable formats.
         fn serialize<Z: Serializer>(&self, serializer: Z) -> Result<Z::Ok, Z::Error> {
+            self.serialize_entries(self.entries.iter(), serializer)
+        }
+    }
+
+    impl<K: Serialize, S: Serialize> OrMap<K, S> {
+        /// Serializes hidden values among the visible ones, instead of after them.
+        pub(crate) fn serialize_sorted<Z: Serializer>(
+            &self,
+            serializer: Z,
+        ) -> Result<Z::Ok, Z::Error>
+        where
+            K: Ord,
+        {
+            self.serialize_entries(self.entries.sorted(), serializer)
+        }
+
+        fn serialize_entries<'a, Z: Serializer>(
+            &'a self,
+            entries: impl Iterator<Item = (&'a K, &'a S)>,
+            serializer: Z,
+        ) -> Result<Z::Ok, Z::Error> {
             if encoding::is_readable(&serializer)
                 && !self.entries.iter().all(|(key, _)| is_scalar(key))
             {
-                serializer.collect_seq(self.entries.iter())
+                serializer.collect_seq(entries)
             } else {
-                serializer.collect_map(self.entries.iter())
+                serializer.collect_map(entries)
             }
         }
     }
