@@ -5,8 +5,8 @@
 //! [fragments](super::fragments), and the items of [defaults](super::defaults) that have yielded.
 
 use alloc::vec::Vec;
-use core::fmt;
 use core::slice::from_ref;
+use core::{fmt, mem};
 
 use super::annotation::Stamp;
 use super::defaults::{Link, is_virtual};
@@ -113,7 +113,7 @@ impl Node {
         self.remove_moves(writer, key);
     }
 
-    /// Changes the items under these distinct keys, and updates the number of those that may be hidden.
+    /// Changes the items under these distinct keys, and updates their counts.
     #[inline]
     pub(super) fn with_items<R>(
         &mut self,
@@ -121,7 +121,14 @@ impl Node {
         change: impl FnOnce(&mut OrMap<Position, Self>) -> R,
     ) -> R {
         self.hideable -= self.count_hideable(keys);
-        let result = self.with_inner(|(_, items, ..)| change(items));
+        let mut blocks = mem::take(&mut self.blocks);
+        let result = self.with_inner(|(_, items, ..)| {
+            blocks.uncount(items, keys);
+            let result = change(items);
+            blocks.count(items, keys);
+            result
+        });
+        self.blocks = blocks;
         self.hideable += self.count_hideable(keys);
         result
     }
@@ -129,8 +136,8 @@ impl Node {
     /// Adds an item to a node that is being built.
     #[inline]
     pub(super) fn add_item(&mut self, key: Position, item: Self) {
-        self.hideable += usize::from(item.is_hideable());
-        self.with_inner(|(_, items, ..)| items.insert_new(key, item));
+        let keys = [key.clone()];
+        self.with_items(&keys, |items| items.insert_new(key, item));
     }
 
     /// True if a list may hide this item.
@@ -224,7 +231,12 @@ impl Node {
             }
             // The stored order is the visible one, and both ends are found in O(log n).
             (Some((_, items, ..)), None) if self.hideable == 0 => {
-                around(items.iter().map(Item::unmoved), index)
+                if (1..items.len()).contains(&index) {
+                    let mut rest = self.blocks.items_from(items, index - 1).map(Item::unmoved);
+                    Some([rest.next(), rest.next()])
+                } else {
+                    around(items.iter().map(Item::unmoved), index)
+                }
             }
             _ => around(self.items().into_iter(), index),
         };

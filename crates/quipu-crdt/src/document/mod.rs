@@ -4,6 +4,7 @@
 // maps, and the attribute leaves that work to the programs that use documents.
 
 mod annotation;
+mod blocks;
 mod defaults;
 mod diff;
 mod digest;
@@ -104,7 +105,8 @@ const MAX_DOTS_PER_CHANGE: u64 = 1 << 48;
 /// [`PnCounterMap`](crate::PnCounterMap) beside the document.
 ///
 /// For a location at depth d in containers of n entries, a change takes O(d log n) and the size of the value. In
-/// a list, finding an index or iterating takes O(n). A list with moves keeps an index of their order. A list of n items
+/// a list, finding an index takes about one step for each 100 items. It visits all items while the list has items of a
+/// default, or edits that a concurrent removal hides. A list with moves keeps an index of their order. A list of n items
 /// takes O(n) memory, in whatever order it was filled. Removed values take no memory, but an edit that a concurrent
 /// removal hides stays until its container is replaced.
 ///

@@ -19,6 +19,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::annotation::{Flag, Stamp};
+use super::blocks::Blocks;
 use super::fragments::Fragments;
 use super::moves::Moves;
 use super::records::{Fields, Replaced};
@@ -46,6 +47,7 @@ pub(crate) struct Node {
     pub(super) moves: Option<Box<Moves>>,
     /// The number of items that [may be hidden](Node::is_hideable). Without any, an index needs no filter.
     pub(super) hideable: usize,
+    pub(super) blocks: Blocks,
 }
 
 /// The kind of value that an assignment wrote, with the value itself if it is a scalar; or an annotation.
@@ -87,6 +89,7 @@ impl Node {
         let mut node = Self {
             assignments,
             hideable: inner.1.values().filter(|item| item.is_hideable()).count(),
+            blocks: Blocks::of(&inner.1),
             inner: (!DotStore::is_empty(&inner)).then(|| inner.into()),
             moves: None,
         };

@@ -226,3 +226,37 @@ fn each_item_that_nobody_removed_is_there_once_and_whole() -> Outcome {
     }
     Ok(())
 }
+
+/// A long list finds its items by blocks, which split and vanish as it changes.
+#[test]
+fn each_index_of_a_long_list_finds_its_item() -> Outcome {
+    let mut random = fastrand::Rng::with_seed(1);
+    let alice = replica("alice");
+    let mut model: Vec<i64> = (0..150).collect();
+    let mut ours = DocumentState::new();
+    let mut theirs = ours.set(alice, &path!["list"], Json::from_iter(model.clone()))?;
+    let mut unsent = DocumentState::new();
+
+    for step in 1..=1200 {
+        // The list first grows at one place, and then shrinks around it.
+        let index = random.usize(40..60);
+        let delta = if step <= 600 || step % 10 == 0 {
+            model.insert(index, -step);
+            ours.insert(alice, &path!["list", index], -step)?
+        } else {
+            model.remove(index);
+            ours.remove_item(alice, &path!["list", index])?
+        };
+        unsent.join(&delta);
+
+        if step % 200 == 0 {
+            theirs.join(&std::mem::take(&mut unsent));
+            let expected: Vec<_> = model.iter().map(|item| Json::Int(*item)).collect();
+            for document in [&ours, &theirs] {
+                let found = (0..).map_while(|index: usize| document.get(&path!["list", index]));
+                assert_eq!(found.collect::<Vec<_>>(), expected, "step {step}");
+            }
+        }
+    }
+    Ok(())
+}
