@@ -73,7 +73,9 @@ impl Cluster {
         self.run_until_goal(|cluster| {
             ensure(cluster.now > cluster.nats.last_save + 1000, || {
                 "the sites keep saving snapshots".to_owned()
-            })
+            })?;
+            // A key may just have expired, and its removal be on the way to the shared log.
+            cluster.check_same_version()
         })?;
 
         let version = self.site(0).inspect().version();
