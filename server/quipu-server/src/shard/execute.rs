@@ -206,9 +206,7 @@ impl Shard {
     #[inline(always)]
     pub(crate) fn check_available(&self, writes: bool, grows: bool) -> Result<(), Unavailable> {
         let rejection = self.host.site().rejection(grows);
-        let refuses_writes =
-            || self.host.refuses_writes() || self.host.site().pending_join().is_some();
-        if rejection.is_none() && !(writes && refuses_writes()) {
+        if rejection.is_none() && !(writes && self.host.refuses_writes()) {
             return Ok(());
         }
         self.explain_unavailability(rejection)

@@ -316,11 +316,14 @@ impl<D: Disk, C> Host<D, C> {
         self.wal.free_frames(WalOffset::MAX);
     }
 
-    /// Returns true if writes must be refused: the disk has an error, the site is a read replica, or it
-    /// [lacks the shared log](Self::lacks_shared_log).
+    /// Returns true if writes must be refused: the disk has an error, the site is a read replica, it
+    /// [lacks the shared log](Self::lacks_shared_log), or its [join is pending](Site::pending_join).
     #[inline]
     pub fn refuses_writes(&self) -> bool {
-        self.wal.has_error() || self.lacks_shared_log() || self.site.is_read_replica()
+        self.wal.has_error()
+            || self.lacks_shared_log()
+            || self.site.is_read_replica()
+            || self.site.pending_join().is_some()
     }
 
     /// Returns true if writes are acknowledged by the shared log, and it cannot be reached.
