@@ -34,10 +34,9 @@ struct Listed {
 }
 
 impl Listed {
-    fn options(&self, index: u16, has_peers: bool) -> String {
+    fn options(&self, index: u16) -> String {
         let port = self.first_port + index;
         let peers = [0, 1, 2].map(|index| format!("--peer 127.0.0.1:{}", self.first_port + index));
-        let peers = if has_peers { &peers[..] } else { &[] };
         format!(
             "--merge likes --port {port} --metrics 127.0.0.1:{} {}",
             port + 3,
@@ -45,11 +44,11 @@ impl Listed {
         )
     }
 
-    /// Starts a site that has created a cluster of its own, and has got the list afterwards.
+    /// Starts a site that has created a cluster of its own at another address, and has got the list afterwards.
     fn start_stray(&self, name: &str, index: u16) -> Site {
-        let mut site = Site::start(name, &self.options(index, false));
+        let mut site = Site::start(name, "--merge likes");
         site.stop();
-        site.options = self.options(index, true);
+        site.options = self.options(index);
         site.restart();
         site
     }
@@ -106,7 +105,7 @@ fn one_stray_server_stops_only_itself() {
     let first_port = free_ports(6);
     let listed = Listed { first_port };
     let paris = listed.start_stray("paris", 0);
-    let tokyo = Site::start("tokyo", &listed.options(1, true));
+    let tokyo = Site::start("tokyo", &listed.options(1));
     tokyo.until_member();
     let oslo = listed.start_stray("oslo", 2);
 

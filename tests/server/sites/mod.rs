@@ -282,10 +282,8 @@ fn a_flush_empties_all_sites_and_their_memory() {
 
     tokyo.kill();
     tokyo.restart();
-    tokyo
-        .client()
-        .expect(&[("GET k", "\"v\""), ("DBSIZE", ":1")]);
-    until_linked(&tokyo, 1);
+    tokyo.client().expect(&[("DBSIZE", ":1")]);
+    tokyo.client().until("GET k", |reply| reply == "\"v\"");
 }
 
 #[cfg(target_os = "linux")]

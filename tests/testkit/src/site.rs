@@ -45,12 +45,14 @@ impl Site {
         Self::new(&program(), dir, name, options)
     }
 
-    /// Starts a server that joins the cluster of `other`, and waits until it has loaded the cluster's data.
+    /// Starts a server that joins the cluster of `other`, and waits until it has the cluster's data and accepts writes.
     #[track_caller]
     pub fn join(name: &str, other: &Self) -> Self {
         let site = Self::start(name, &format!("--peer 127.0.0.1:{}", other.port));
-        site.client()
-            .until("EXISTS k", |reply| reply.starts_with(':'));
+        let mut client = site.client();
+        client.until("EXISTS k", |reply| reply.starts_with(':'));
+        // This write changes nothing, and fails for its argument only after a member has recorded the join.
+        client.until("INCRBY k x", |reply| !reply.starts_with("-LOADING"));
         site
     }
 
