@@ -184,7 +184,7 @@ fn a_cluster_of_a_release_without_homes_warns_until_it_has_one() {
 
     let oslo = Site::join("oslo", &tokyo);
     for site in [&tokyo, &oslo] {
-        site.until_reported("the cluster has no home, so every site grants locks and pops elements on its own: run `quipu home");
+        site.process.until_logged("the cluster has no home, so every site grants locks and pops elements on its own: run `quipu home");
         until_info(site, "home_missing:1");
         assert!(http_get(site.port, "/metrics").contains("quipu_home_missing 1\n"));
     }

@@ -282,8 +282,8 @@ fn a_flush_empties_all_sites_and_their_memory() {
 
     tokyo.kill();
     tokyo.restart();
-    tokyo.client().expect(&[("DBSIZE", ":1")]);
     tokyo.client().until("GET k", |reply| reply == "\"v\"");
+    tokyo.client().expect(&[("DBSIZE", ":1")]);
 }
 
 #[cfg(target_os = "linux")]
