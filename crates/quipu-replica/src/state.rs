@@ -1,7 +1,7 @@
 //! The types that a replica can hold.
 
 use quipu_crdt::Versioned;
-use quipu_crdt::wire::lossless::{self, Refusal};
+use quipu_crdt::wire::refusal::{self, Refusal};
 use quipu_crdt::wire::{self, DecodeError, Encoded};
 
 use crate::error::Error;
@@ -22,7 +22,7 @@ impl<T: State> Delta<T> {
     /// Encodes a delta, and reads it back. One unreadable value in the log would prevent the next start.
     pub(crate) fn new(delta: &T) -> Result<Self, Error> {
         let bytes = wire::try_encode(delta).map_err(Error::Unwritable)?;
-        match lossless::decode(&bytes) {
+        match refusal::decode(&bytes) {
             Ok(value) => Ok(Self { value, bytes }),
             Err(Refusal::Undecodable(error)) => Err(Error::Unreadable(error)),
             Err(Refusal::UnknownVariant(_)) => Err(Error::Unreadable(DecodeError::Malformed {
@@ -30,7 +30,7 @@ impl<T: State> Delta<T> {
             })),
             // The type writes a field that it does not read. The next start would take it for that of a later release.
             Err(Refusal::UnknownField(_)) => {
-                let value = wire::decode(&bytes).map_err(Error::Unreadable)?;
+                let value = refusal::decode_leniently(&bytes).map_err(Error::Unreadable)?;
                 let bytes = wire::try_encode(&value).map_err(Error::Unwritable)?;
                 Ok(Self { value, bytes })
             }
@@ -45,9 +45,9 @@ impl<T: State> Delta<T> {
     }
 }
 
-/// Decodes a state that another program may have written. It fails instead of dropping a field of a value.
+/// Decodes a state that another program may have written. Its error names an unknown field or variant.
 pub(crate) fn decode_whole<T: State>(bytes: &[u8]) -> Result<T, Error> {
-    lossless::decode(bytes).map_err(|refusal| match refusal {
+    refusal::decode(bytes).map_err(|refusal| match refusal {
         Refusal::Undecodable(error) => Error::WrongType(error),
         Refusal::UnknownField(name) => Error::UnknownField(name),
         Refusal::UnknownVariant(name) => Error::UnknownVariant(name),

@@ -254,6 +254,42 @@ fn a_value_can_gain_a_field_and_a_variant() -> Result {
 }
 
 #[test]
+fn a_field_is_dropped_only_if_its_type_has_retired_it() {
+    values! {
+        struct New { hours: u8, owner: Option<String> }
+        struct Old { hours: u8 }
+        struct Retired { hours: u8, #[serde(default, skip_serializing)] owner: Option<String> }
+    }
+    lattice! { struct NewShop { task: MvRegisterState<New>, .. } }
+    lattice! { struct OldShop { task: MvRegisterState<Old>, .. } }
+
+    let unused = register(New {
+        hours: 3,
+        owner: None,
+    });
+    assert_eq!(
+        through_bytes::<MvRegisterState<Old>>(&unused),
+        register(Old { hours: 3 })
+    );
+
+    let task = register(New {
+        hours: 3,
+        owner: Some("ada".into()),
+    });
+    assert!(wire::decode::<MvRegisterState<Old>>(&wire::encode(&task)).is_err());
+    assert_eq!(
+        through_bytes::<MvRegisterState<Retired>>(&task).value()[0].hours,
+        3
+    );
+
+    let shop = NewShop {
+        task,
+        ..NewShop::default()
+    };
+    assert!(wire::decode::<OldShop>(&wire::encode(&shop)).is_err());
+}
+
+#[test]
 fn a_tuple_with_an_enum_can_become_a_longer_struct() -> Result {
     lattice! { struct Longer { seen: GSet<Status>, views: GCounter, text: Text, .. } }
 

@@ -124,7 +124,7 @@ fn a_field_of_the_struct_that_is_unknown_keeps_its_values_whole() {
 }
 
 #[test]
-fn plain_decoding_still_drops_an_unknown_field() {
+fn plain_decoding_refuses_an_unknown_field_too() {
     let items = json!([{ "plain": { "sku": "shirt", "size": "XL" } }]);
     assert!(refused_field(&items).is_some());
 
@@ -133,5 +133,5 @@ fn plain_decoding_still_drops_an_unknown_field() {
         .items
         .set(ReplicaId::new(NodeName::new("paris"), 1), items)
         .unwrap();
-    assert!(wire::decode::<Shop>(&wire::encode(&later)).is_ok());
+    assert!(wire::decode::<Shop>(&wire::encode(&later)).is_err());
 }

@@ -30,7 +30,7 @@
 //! # Values
 //! Elements, keys and values can be any serde types, and their types choose the version. Version 1 is for *plain* types:
 //! strings, numbers, booleans and bytes, and newtypes, options, lists and tuples of these. Version 3 is for all others. It
-//! stores the names of fields and variants, so serde's attributes work, and a type can change as it could in JSON.
+//! stores the names of fields and variants, so serde's attributes work, and a later release can add or rename them.
 //!
 //! Stored bytes of any type can have version 1, which has no names. Decode and encode them once before you change their type.
 //!
@@ -40,12 +40,13 @@
 //! with a flipped bit is still a counter. Add a checksum where states are stored or sent.
 
 mod convert;
-#[cfg(feature = "replica")]
-#[doc(hidden)]
-pub mod lossless;
 mod named;
 #[doc(hidden)]
 pub mod open;
+#[cfg(feature = "replica")]
+#[doc(hidden)]
+pub mod refusal;
+mod unknown_field;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -248,21 +249,28 @@ pub fn encode<T: Encoded>(state: &T) -> Vec<u8> {
 /// # Errors
 /// [`EncodeError`] if the `Serialize` of a value fails, or the state is nested more than 256 levels deep.
 pub fn try_encode<T: Encoded>(state: &T) -> Result<Vec<u8>, EncodeError> {
-    let mut bytes = Vec::from([VERSION]);
-    bytes.extend(kinds::<T>().into_iter().map(|kind| kind as u8));
-
     if T::HAS_VALUES && T::values() == Values::Described {
-        bytes[0] = DESCRIBED;
-        return described::append(state, bytes);
+        return encode_described(state);
     }
-    postcard::serialize_with_flavor(state, bytes)
+    postcard::serialize_with_flavor(state, header::<T>(VERSION))
         .map_err(|_| EncodeError::new("the `Serialize` of a value has failed"))
+}
+
+fn encode_described<T: Encoded>(state: &T) -> Result<Vec<u8>, EncodeError> {
+    described::append(state, header::<T>(DESCRIBED))
+}
+
+fn header<T: Encoded>(version: u8) -> Vec<u8> {
+    let mut bytes = Vec::from([version]);
+    bytes.extend(kinds::<T>().into_iter().map(|kind| kind as u8));
+    bytes
 }
 
 /// Decodes a state, a delta or a version.
 ///
 /// # Errors
-/// [`DecodeError`] if the bytes have another version or type, or are not a state that a replica can have.
+/// [`DecodeError`] if the bytes have another version or type, or are not a state that a replica can have. A value with a
+/// field that its type does not know is refused too, because dropping it would make this replica differ from its peers.
 pub fn decode<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
     match bytes.first() {
         None => Err(DecodeError::Malformed { at: 0 }),
@@ -291,14 +299,31 @@ fn decode_plain<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
 }
 
 fn decode_described<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
+    let malformed = DecodeError::Malformed { at: bytes.len() };
     let state = T::deserialize(parse_described::<T>(bytes)?);
-    #[cfg(feature = "replica")]
-    let state = state.inspect_err(|mismatch| lossless::record_variant(mismatch.variant.as_deref()));
-    let state = state.map_err(|_| DecodeError::Malformed { at: bytes.len() })?;
 
     #[cfg(feature = "replica")]
-    lossless::check(bytes, &state)?;
-    Ok(state)
+    match &state {
+        Err(described::Mismatch {
+            variant: Some(name),
+        }) => {
+            refusal::record(refusal::Refusal::UnknownVariant(name.clone()));
+        }
+        Ok(_) if refusal::is_lenient() => return state.map_err(|_| malformed),
+        _ => {}
+    }
+
+    let state = state.map_err(|_| malformed)?;
+    match unknown_field::find(bytes, &state)? {
+        None => Ok(state),
+        #[cfg(feature = "replica")]
+        Some(name) => {
+            refusal::record(refusal::Refusal::UnknownField(name));
+            Err(malformed)
+        }
+        #[cfg(not(feature = "replica"))]
+        Some(_) => Err(malformed),
+    }
 }
 
 /// Parses bytes of version 3, and converts them to the current form of `T`.
@@ -382,7 +407,8 @@ pub enum DecodeError {
     /// The bytes are a state of this type with other parameters: another precision or key, other windows,
     /// another unit.
     Parameters,
-    /// The bytes are truncated, are not a state that a replica can have, or hold a value that its type refuses.
+    /// The bytes are truncated, are not a state that a replica can have, or hold a value that its type refuses, such
+    /// as one with an unknown field or variant.
     Malformed {
         /// The number of bytes that had been read when the error was found.
         at: usize,
@@ -409,7 +435,7 @@ impl fmt::Display for DecodeError {
                 f.pad("a state of this type with other parameters; read it with those it was written with")
             }
             Self::Malformed { at } => {
-                padded!(f, "truncated, or not a state that a replica can have, at byte {at}")
+                padded!(f, "truncated, damaged, or with a field or variant that this program lacks, at byte {at}")
             }
             Self::Trailing { bytes } => padded!(f, "{bytes} bytes follow the state"),
         }

@@ -1,40 +1,28 @@
-//! Decoding that refuses a value with a field that its type does not know. It is not a part of the public API.
-//!
-//! serde drops such a field silently. A replica that stored the rest under the same dot would differ from its peers for good.
-//!
-//! The check encodes the decoded state again, and looks for fields that are missing then. Such a field may still be known,
-//! because it has an alias or is not written. So the check puts a value that no type accepts in its place. The field is
-//! unknown if the state can still be decoded. This works for tagged enums and `flatten` too, which serde reads from a
-//! buffer of its own.
-//!
-//! An unknown field that is null is dropped, because a missing option is read as `None` again.
+//! Decoding that names the unknown field or variant for which it fails. It is not a part of the public API.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
-use alloc::vec::Vec;
 use core::cell::RefCell;
-use core::iter::zip;
 
-use super::{DecodeError, Encoded, parse_described, try_encode};
-use crate::encoding::described::Tree;
+use super::{DecodeError, Encoded};
 
 std::thread_local! {
-    /// The state of this thread's [`decode`]. The fields of an open struct are decoded inside its `Deserialize`, through
+    /// The state of this thread's decoding. The fields of an open struct are decoded inside its `Deserialize`, through
     /// which serde passes neither an argument nor the cause of an error.
-    static MODE: RefCell<Mode> = const { RefCell::new(Mode::Lenient) };
+    static MODE: RefCell<Mode> = const { RefCell::new(Mode::Plain) };
 }
 
 #[derive(PartialEq)]
 enum Mode {
+    Plain,
     Lenient,
-    Strict,
+    Recording,
     Refused(Refusal),
 }
 
 /// The reason why [`decode`] has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// [`wire::decode`](super::decode) fails too.
+    /// The bytes are no state of this type.
     Undecodable(DecodeError),
     /// A value has a field with this name, which its type would drop.
     UnknownField(String),
@@ -45,125 +33,31 @@ pub enum Refusal {
 /// Sets the mode until it is dropped, even by a panic.
 struct ModeGuard(Option<Mode>);
 
-/// Like [`wire::decode`](super::decode), but fails instead of dropping a field of a value.
+/// Like [`wire::decode`](super::decode), with a more exact error.
 pub fn decode<T: Encoded>(bytes: &[u8]) -> Result<T, Refusal> {
-    let _guard = ModeGuard::set(Mode::Strict);
+    let _guard = ModeGuard::set(Mode::Recording);
     let result = super::decode(bytes);
-    match MODE.replace(Mode::Lenient) {
+    match MODE.replace(Mode::Plain) {
         Mode::Refused(refusal) => Err(refusal),
-        Mode::Lenient | Mode::Strict => result.map_err(Refusal::Undecodable),
+        _ => result.map_err(Refusal::Undecodable),
     }
 }
 
-/// Records the unknown variant for which decoding has failed, if that was the cause. Does nothing outside [`decode`].
-pub(super) fn record_variant(variant: Option<&str>) {
-    if let Some(variant) = variant
-        && MODE.with_borrow(|mode| *mode == Mode::Strict)
-    {
-        MODE.set(Mode::Refused(Refusal::UnknownVariant(variant.into())));
-    }
-}
-
-/// Checks that `state` has all fields of the `bytes` from which it was decoded. Does nothing outside [`decode`].
-pub(super) fn check<T: Encoded>(bytes: &[u8], state: &T) -> Result<(), DecodeError> {
-    if MODE.with_borrow(|mode| *mode != Mode::Strict) {
-        return Ok(());
-    }
-
-    let malformed = DecodeError::Malformed { at: bytes.len() };
-    let written = try_encode(state).map_err(|_| malformed)?;
-    if written == bytes {
-        return Ok(());
-    }
-
-    match unknown_field::<T>(bytes, &written)? {
-        Some(field) => {
-            MODE.set(Mode::Refused(Refusal::UnknownField(field)));
-            Err(malformed)
-        }
-        None => Ok(()),
-    }
-}
-
-/// Returns the name of a field of `read` that `T` ignores. `written` is the encoding of the decoded state.
-fn unknown_field<T: Encoded>(read: &[u8], written: &[u8]) -> Result<Option<String>, DecodeError> {
+/// Like [`wire::decode`](super::decode), but drops unknown fields. It is for bytes that this program has just encoded.
+pub fn decode_leniently<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
     let _guard = ModeGuard::set(Mode::Lenient);
-    let mut written = parse_described::<T>(written)?;
-
-    let mut names = BTreeSet::new();
-    for_each_missing(
-        &mut parse_described::<T>(read)?,
-        &mut written,
-        &mut |name, _| {
-            names.insert(String::from(name));
-        },
-    );
-
-    for name in names {
-        let mut probe = parse_described::<T>(read)?;
-        for_each_missing(&mut probe, &mut written, &mut |other, value| {
-            if other == name {
-                *value = unacceptable();
-            }
-        });
-        if T::deserialize(probe).is_ok() {
-            return Ok(Some(name));
-        }
-    }
-    Ok(None)
+    super::decode(bytes)
 }
 
-/// Calls `visit` with each field of `read` that is not null, and that `written` lacks at the same place.
-fn for_each_missing(read: &mut Tree, written: &mut Tree, visit: &mut dyn FnMut(&str, &mut Tree)) {
-    let (read, written) = match (read, written) {
-        (Tree::Map(read), Tree::Map(written)) => (read, written),
-        (Tree::Some(read), Tree::Some(written)) => return for_each_missing(read, written, visit),
-        (read, written) => {
-            for (read, written) in zip(read.children(), written.children()) {
-                for_each_missing(read, written, visit);
-            }
-            return;
-        }
-    };
-
-    let mut unmatched: BTreeMap<_, _> = (0..written.len())
-        .filter_map(|at| match &written[at].0 {
-            Tree::String(name) => Some((name.clone(), at)),
-            _ => None,
-        })
-        .collect();
-    let mut missing = Vec::new();
-
-    // Fields are matched by name. The entries of a map with other keys are matched by position.
-    for (at, (key, value)) in read.iter_mut().enumerate() {
-        if let Tree::String(name) = key {
-            match unmatched.remove(name) {
-                Some(at) => for_each_missing(value, &mut written[at].1, visit),
-                None => missing.push((&**name, value)),
-            }
-        } else if let Some((written_key, written_value)) = written.get_mut(at) {
-            for_each_missing(key, written_key, visit);
-            for_each_missing(value, written_value, visit);
-        }
-    }
-
-    // A renamed field may have unknown fields of its own. It is probably the next one that has no match.
-    let mut renamed: Vec<usize> = unmatched.into_values().collect();
-    renamed.sort_unstable();
-    for ((_, value), at) in zip(&mut missing, renamed) {
-        for_each_missing(value, &mut written[at].1, visit);
-    }
-
-    for (name, value) in missing {
-        if !matches!(value, Tree::Null) {
-            visit(name, value);
-        }
-    }
+pub(super) fn is_lenient() -> bool {
+    MODE.with_borrow(|mode| *mode == Mode::Lenient)
 }
 
-/// A map whose key is neither the name of a field nor a key of JSON.
-fn unacceptable() -> Tree {
-    Tree::Map(Vec::from([(Tree::F32(f32::NAN), Tree::Null)]))
+/// Records the first cause of a failure. Does nothing outside [`decode`].
+pub(super) fn record(refusal: Refusal) {
+    if MODE.with_borrow(|mode| *mode == Mode::Recording) {
+        MODE.set(Mode::Refused(refusal));
+    }
 }
 
 impl ModeGuard {

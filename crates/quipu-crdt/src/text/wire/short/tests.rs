@@ -91,6 +91,6 @@ fn other_types_have_no_short_encoding() {
     let unfinished: String = decode::<Text>(&short[..3]).unwrap_err().to_string();
     assert_eq!(
         unfinished,
-        "truncated, or not a state that a replica can have, at byte 3"
+        "truncated, damaged, or with a field or variant that this program lacks, at byte 3"
     );
 }
