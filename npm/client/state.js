@@ -561,8 +561,6 @@ export class StateSync {
     const foreign = [...this.#foreign];
     this.#outgoing = new DeltaQueue();
 
-    // Deleted text is of no use to the server, and could keep the request too large for ever.
-    if (markers.length > 0) this.replica.dropHistory?.();
     // Without local changes, the site may still lack something: it can lag, or be restored from a backup.
     if (markers.length > 0 || !this.#isReadOnly) {
       const delta = version ? this.replica.since(fromBase64(version)) : this.replica.encode();

@@ -209,7 +209,6 @@ export interface Replica {
   since(version: Uint8Array): Uint8Array;
   observe(listener: (change: Change) => void): () => void;
   subscribe(listener: (value: unknown) => void): () => void;
-  dropHistory?(): void;
   free(): void;
 }
 
@@ -222,7 +221,7 @@ type ValueOf<R> = R extends { readonly value: infer Value } ? Value : never;
 
 /** A state of named parts. Undo covers all of its texts. */
 type Named<S> = { readonly [Name in keyof S]: Instance<S[Name]> } &
-  Omit<Replica, "value" | "subscribe" | "dropHistory"> & {
+  Omit<Replica, "value" | "subscribe"> & {
     readonly value: { readonly [Name in keyof S]: ValueOf<Instance<S[Name]>> };
     readonly id: string;
     readonly hasGaps: boolean;

@@ -155,7 +155,7 @@ export interface PartsState<Shape> extends Observable, Undoable {
   version(): Bytes;
   /** The changes that a replica with this `version` lacks, as one delta. */
   since(version: BytesInput): Bytes;
-  /** Drops the content of deleted text from all texts. */
+  /** Frees the memory of deleted text in all texts. */
   dropHistory(): void;
   /** Frees all parts. */
   free(): void;

@@ -234,7 +234,7 @@ macro_rules! synchronised {
             }
 
             /// The whole state as bytes, to be saved or sent. Replicas with the same changes return the same
-            /// bytes; texts do so after `dropHistory`.
+            /// bytes.
             pub fn encode(&self) -> Vec<u8> {
                 self.0.encode()
             }

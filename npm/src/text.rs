@@ -181,8 +181,7 @@ impl Text {
         Ok(wire::decode::<quipu_crdt::Text>(delta)?.encode_short())
     }
 
-    /// Drops the content of deleted text, which `encode`, `save` and `since` include otherwise. It is safe at
-    /// any time, and `undo` still works.
+    /// Frees the memory of deleted text, which no encoding includes. It is safe at any time, and `undo` still works.
     #[wasm_bindgen(js_name = dropHistory)]
     pub fn drop_history(&mut self) {
         self.0.state = self.0.without_deleted_text();

@@ -31,7 +31,6 @@ pub const GROUPS: [(&str, &str); 17] = [
     (text::SAVE, text::NOTES_SAVE),
     (text::LOAD, text::NOTES_SAVE),
     (text::RESUME, text::NOTES_SAVE),
-    (text::FULL, text::NOTES_FULL),
     (text::COMPACT, text::NOTES_COMPACT),
     (text::HEAP_LIVE, text::NOTES_HEAP),
     (text::HEAP_PEAK, text::NOTES_HEAP),

@@ -93,10 +93,9 @@ pub trait Lattice: Clone + Default + PartialEq {
         Self::default()
     }
 
-    /// True if this state has dropped deleted text that `earlier` still holds. No delta can express that. Call this
-    /// method before [`Lattice::take_changes`].
+    /// True if this state or delta has deleted characters of a text. Earlier deltas may hold their content.
     #[doc(hidden)]
-    fn has_dropped_content(&self, _earlier: &Self) -> bool {
+    fn has_deleted_text(&self) -> bool {
         false
     }
 

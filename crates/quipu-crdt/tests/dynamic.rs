@@ -264,7 +264,6 @@ fn deleted_text_is_dropped_from_deltas_too() {
     peer.join(&delta).unwrap();
     let received: Text = wire::decode(&peer.encode()).unwrap();
     assert_eq!(received, text);
-    assert!(serde_json::to_string(&text).unwrap().contains("4711"));
     assert!(!serde_json::to_string(&received).unwrap().contains("4711"));
 
     let keystroke = any(&text.insert(alice, Offset::Chars(1), "x").unwrap());

@@ -25,6 +25,8 @@ pub(crate) struct Committer<T> {
     storage: Mutex<Option<Storage>>,
     write_ended: Condvar,
     notifier: Arc<Notifier>,
+    /// [`Gossip::snapshot`], for `drop`, which knows nothing about `T`.
+    snapshot: fn(&mut Gossip<T>) -> Vec<u8>,
 }
 
 struct Core<T> {
@@ -118,6 +120,7 @@ impl<T: State> Committer<T> {
             storage: Mutex::new(Some(storage)),
             write_ended: Condvar::new(),
             notifier: Arc::default(),
+            snapshot: Gossip::snapshot,
         }
     }
 
@@ -143,6 +146,9 @@ impl<T: State> Committer<T> {
         }
 
         let seen = guard.gossip.head();
+        if !guard.is_writing && guard.gossip.needs_snapshot() {
+            return self.write(guard).map(|()| result);
+        }
         while guard.durable < seen {
             guard.check_running()?;
             if !guard.is_writing {
@@ -178,10 +184,10 @@ impl<T: State> Committer<T> {
         core.is_writing = true;
         drop(core);
 
-        let mut result = storage.append(deltas);
-        if let Some(snapshot) = snapshot {
-            result = result.and_then(|()| storage.compact(&snapshot));
-        }
+        let result = storage.append(deltas).and_then(|()| match snapshot {
+            Some(snapshot) => storage.compact(&snapshot),
+            None => Ok(false),
+        });
         if result.is_err() {
             *slot = None;
         }
@@ -190,7 +196,10 @@ impl<T: State> Committer<T> {
         let mut core = lock(&self.core);
         core.is_writing = false;
         match &result {
-            Ok(()) => {
+            Ok(is_compacted) => {
+                if *is_compacted {
+                    core.gossip.erasure.finish(head);
+                }
                 core.durable = head;
                 self.notifier.advance(head);
             }
@@ -199,7 +208,7 @@ impl<T: State> Committer<T> {
         drop(core);
 
         self.write_ended.notify_all();
-        result
+        result.map(drop)
     }
 
     fn stop(&self, core: &mut Core<T>, error: &Error) {
@@ -221,9 +230,13 @@ impl<T> Core<T> {
 
 impl<T> Drop for Committer<T> {
     fn drop(&mut self) {
-        if let Some(storage) = lock(&self.storage).take() {
-            // All changes are durable, so a failure only leaves zeros at the end of the log.
-            let _ = storage.close();
+        let gossip = &mut lock(&self.core).gossip;
+        if let Some(mut storage) = lock(&self.storage).take() {
+            // All changes are durable, so a failure only leaves deleted text or zeros in the log, until the next start.
+            let snapshot = gossip.erasure.is_needed().then(|| (self.snapshot)(gossip));
+            if snapshot.is_none_or(|snapshot| storage.compact(&snapshot).is_ok()) {
+                let _ = storage.close();
+            }
         }
         self.notifier.end("it was dropped");
     }

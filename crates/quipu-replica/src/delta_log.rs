@@ -68,13 +68,6 @@ impl DeltaLog {
         all - newest.filter(|(entry, _)| entry.source == peer).count() as u64
     }
 
-    /// Drops all deltas.
-    pub(crate) fn clear(&mut self) {
-        self.dropped = self.head().0;
-        self.entries.clear();
-        self.bytes = 0;
-    }
-
     /// Returns the deltas after a position, except those that came from `peer`, and the position after them. It stops once
     /// they have `max_bytes`. Returns `None` if one of the deltas up to the head is missing.
     pub(crate) fn after(

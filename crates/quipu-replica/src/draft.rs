@@ -12,30 +12,22 @@ pub(crate) struct Draft<T> {
     copy: Option<T>,
 }
 
-/// The changes of one closure.
-pub(crate) struct Update<T> {
-    pub(crate) delta: Delta<T>,
-    /// The new state, if the closure has dropped deleted text. No delta can express that.
-    pub(crate) trimmed: Option<T>,
-}
-
 impl<T: State> Draft<T> {
     /// Runs an update. Returns its result, and the changes that the caller must apply to `state` or [discard](Self::discard).
     pub(crate) fn run<R, E>(
         &mut self,
         state: &T,
         change: impl FnOnce(&mut T) -> Result<R, E>,
-    ) -> Result<(R, Update<T>), CallError<E>> {
+    ) -> Result<(R, Delta<T>), CallError<E>> {
         // An early return or a panic drops the copy, which undoes the update.
         let mut copy = self.copy.take().unwrap_or_else(|| state.clone());
         let result = change(&mut copy);
-        let is_trimmed = copy.has_dropped_content(state);
         let delta = copy.take_changes(state);
 
         let result = match result {
             Ok(result) => result,
             Err(error) => {
-                if let Some(delta) = delta.filter(|_| !is_trimmed) {
+                if let Some(delta) = delta {
                     copy.revert_changes(&delta, state);
                     self.copy = Some(copy);
                 }
@@ -46,14 +38,8 @@ impl<T: State> Draft<T> {
 
         // Encoding can change a value, such as one with a skipped field.
         let stored = Delta::new(&delta)?;
-        let trimmed = is_trimmed.then(|| Delta::new(&copy)).transpose()?;
         self.copy = have_same_changes(&stored.value, &delta).then_some(copy);
-
-        let update = Update {
-            delta: stored,
-            trimmed: trimmed.map(|trimmed| trimmed.value),
-        };
-        Ok((result, update))
+        Ok((result, stored))
     }
 
     /// Undoes the last update.

@@ -45,6 +45,7 @@
 //! - `refusal.rs`: the end of an exchange whose changes are refused. `handover.rs`: IDs that pass between replicas.
 //! - `exchange.rs`: the calling and the answering side. `transfer.rs`: messages in packets of a limited size.
 //! - `storage.rs`: the order of writes, and the choice of the ID. `log.rs`: the format of the file.
+//! - `erasure.rs`: the compactions that remove deleted text.
 //! - `dataset.rs`: the name of the data. `cache.rs`, `lock.rs`: bounded tables, and locks.
 //! - `fuzz.rs`: the checks of the decoders. `recorded_exchanges.rs`: a test that the messages stay the same.
 
@@ -55,6 +56,7 @@ mod dataset;
 mod delta_log;
 mod directory;
 mod draft;
+mod erasure;
 mod error;
 mod exchange;
 mod files;

@@ -176,6 +176,9 @@ impl Storage {
 
     /// Stores encoded deltas with one flush. Their room must be reserved.
     pub(crate) fn append(&mut self, deltas: Vec<Vec<u8>>) -> Result<(), Error> {
+        if deltas.is_empty() {
+            return Ok(());
+        }
         self.check_has(self.tail)?;
         let before = self.tail;
         let mut record = Vec::new();
@@ -189,8 +192,12 @@ impl Storage {
         Ok(())
     }
 
-    /// Replaces all records by the state that they hold. Without room for a second file, it leaves them for later.
-    pub(crate) fn compact(&mut self, snapshot: &[u8]) -> Result<(), Error> {
+    /// Replaces all records by the state that they hold. Returns false if it leaves them for later, because the disk is
+    /// read-only or has no room for a second file.
+    pub(crate) fn compact(&mut self, snapshot: &[u8]) -> Result<bool, Error> {
+        if self.recovery.is_some() {
+            return Ok(false);
+        }
         self.check_has(self.tail)?;
 
         // Other threads may have reserved the zeros.
@@ -198,7 +205,7 @@ impl Storage {
         bytes.resize(tail.end + self.spare_bytes(), 0);
         if self.disk.write_new_log(&bytes).is_err() {
             self.compact_after = self.tail.end + self.compaction_bytes.max(snapshot.len() / 8);
-            return Ok(());
+            return Ok(false);
         }
 
         let before = std::mem::replace(&mut self.tail, tail);
@@ -207,7 +214,7 @@ impl Storage {
         self.write_claim(before, Vec::new())?;
         self.disk.install_new_log()?;
         self.disk.settle_claim();
-        Ok(())
+        Ok(true)
     }
 
     /// Claims the log for another ID, or for none. [`Storage::reserve`] must have succeeded before.

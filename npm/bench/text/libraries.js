@@ -52,10 +52,7 @@ function quipu(send) {
     },
     value: () => text.value,
     save: () => text.encode(),
-    saveCompact() {
-      text.dropHistory();
-      return text.encode();
-    },
+    saveCompact: () => text.encode(),
     free: () => text.free(),
   };
 }

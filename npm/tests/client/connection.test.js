@@ -136,8 +136,8 @@ describe("lasting failures", { concurrency: true }, () => {
   });
 
   test("a site that cannot read a key is reported, and left", async (t) => {
-    // The script must run at the second site, and no reply there may wait for a flush.
-    const [home, busy] = await cluster(t, ["home", "busy"], ["--consistency", "decisions", "--fsync", "everysec", "--failover", "no"]);
+    // The script must run at the second site.
+    const [home, busy] = await cluster(t, ["home", "busy"], ["--merge", "large", "first", "second"]);
     await redis(busy, "CONFIG", "SET", "busy-reply-threshold", "10");
     const client = device(t, [busy, home]);
     await client.counter("first");

@@ -59,12 +59,6 @@ pub(crate) trait Library: 'static {
         Self::load(bytes)
     }
 
-    /// Encodes every change and all text, including deleted text, in the smallest format. `_changes` has the messages
-    /// of all transactions, for libraries whose documents drop deleted text.
-    fn encode_full(document: &Self::Document, _changes: &[Vec<u8>]) -> Result<Vec<u8>, Error> {
-        Self::save(document)
-    }
-
     /// Encodes the document without deleted text, in the smallest format that can still be edited and joined.
     fn encode_compact(_document: &Self::Document) -> Result<Vec<u8>, Error> {
         Err(Error::Library(format!(

@@ -68,16 +68,6 @@ impl Library for Loro {
         Ok(doc)
     }
 
-    fn encode_full(doc: &LoroDoc, _changes: &[Vec<u8>]) -> Result<Vec<u8>, Error> {
-        let saved = Self::save(doc)?;
-        let history = Self::encode_history(doc)?;
-        Ok(if saved.len() < history.len() {
-            saved
-        } else {
-            history
-        })
-    }
-
     fn encode_compact(doc: &LoroDoc) -> Result<Vec<u8>, Error> {
         doc.export(ExportMode::state_only(None))
             .map_err(Error::library)

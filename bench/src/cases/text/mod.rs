@@ -28,7 +28,6 @@ pub(crate) const HISTORY: &str = "Text: whole history from bytes to live documen
 pub(crate) const SAVE: &str = "Text: save";
 pub(crate) const LOAD: &str = "Text: load what was saved, and read it";
 pub(crate) const RESUME: &str = "Text: load what was saved, and edit it";
-pub(crate) const FULL: &str = "Text: bytes, full history";
 pub(crate) const COMPACT: &str = "Text: bytes after dropping deleted text";
 pub(crate) const HEAP_LIVE: &str = "Text: heap after local edits";
 pub(crate) const HEAP_PEAK: &str = "Text: peak heap while loading";
@@ -47,17 +46,13 @@ library has its default ids: 49 random bits in quipu, 53 in yrs, 64 in cola and 
 diamond-types, the application chooses the names of the agents.";
 pub(crate) const NOTES_HISTORY: &str = "\
 The time includes reading the text once. The input is the format in which replicas exchange a whole history. For loro, \
-this is all updates. For yrs, it is one update without deleted text, so yrs reads less than the others. automerge and \
+this is all updates. quipu and yrs leave out deleted text, so they read less than the others. automerge and \
 diamond-types have only one format.";
 pub(crate) const NOTES_SAVE: &str = "\
 Each library uses its format for stored documents: `Text::save` for quipu, the snapshot with history for loro, an \
 update in the faster format version 1 for yrs, and the index and the text for cola. quipu and loro defer loading the \
 history until the first edit needs it. The saved document has just been replayed, because loro caches what it has \
 encoded before.";
-pub(crate) const NOTES_FULL: &str = "\
-The size of all changes and all text, including deleted text. For yrs, this is a document that keeps deleted text, in \
-the smaller format version 2; it does not keep the order of changes. For loro, it is the smaller of the snapshot and \
-the updates.";
 pub(crate) const NOTES_COMPACT: &str = "\
 The size without deleted text. The document can still be edited and joined. For diamond-types, this is the graph \
 without inserted text, plus the final text in LZ4; this version can write that format but not read it. For loro, it is \
@@ -145,7 +140,6 @@ impl Work {
             Self::Save => SAVE,
             Self::Load => LOAD,
             Self::Resume => RESUME,
-            Self::Full => FULL,
             Self::Compact => COMPACT,
             Self::HeapLive => HEAP_LIVE,
             Self::HeapPeak => HEAP_PEAK,
@@ -158,7 +152,7 @@ impl Work {
                 Unit::Time
             }
             Self::Wire => Unit::BytesEach,
-            Self::Full | Self::Compact | Self::HeapLive | Self::HeapPeak => Unit::Bytes,
+            Self::Compact | Self::HeapLive | Self::HeapPeak => Unit::Bytes,
         }
     }
 
@@ -173,7 +167,6 @@ impl Work {
             Self::Local => below(10.0),
             Self::Remote => below(1.0),
             Self::History => vec![Target::AtMost(5e6)],
-            Self::Full => vec![Target::TimesLess(1.0, "automerge")],
             Self::Wire
             | Self::Save
             | Self::Load

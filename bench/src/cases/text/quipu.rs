@@ -97,12 +97,8 @@ impl Library for Quipu {
         })
     }
 
-    fn encode_full(document: &Document, _changes: &[Vec<u8>]) -> Result<Vec<u8>, Error> {
-        encode(&document.text)
-    }
-
     fn encode_compact(document: &Document) -> Result<Vec<u8>, Error> {
-        encode(&document.text.without_deleted_text())
+        encode(&document.text)
     }
 }
 

@@ -30,8 +30,6 @@ pub(crate) enum Work {
     Load,
     /// The time to load a saved document, make one edit, and read the text.
     Resume,
-    /// The encoded size with all changes and all deleted text.
-    Full,
     /// The encoded size without deleted text.
     Compact,
     /// The heap of a document after all edits.
@@ -41,7 +39,7 @@ pub(crate) enum Work {
 }
 
 impl Work {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 10] = [
         Self::Local,
         Self::Remote,
         Self::Wire,
@@ -49,7 +47,6 @@ impl Work {
         Self::Save,
         Self::Load,
         Self::Resume,
-        Self::Full,
         Self::Compact,
         Self::HeapLive,
         Self::HeapPeak,
@@ -133,10 +130,6 @@ pub(crate) fn prepare<L: Library>(
         Work::Resume => {
             Box::new(move || resume::<L>(session.get()?, L::save(&recording.get()?.document)?))
         }
-        Work::Full if L::HAS_HISTORY => Box::new(move || {
-            let recording = recording.get()?;
-            constant(L::encode_full(&recording.document, &recording.changes)?.len())
-        }),
         Work::Compact if L::DROPS_DELETED => {
             Box::new(move || constant(L::encode_compact(&recording.get()?.document)?.len()))
         }
@@ -146,7 +139,7 @@ pub(crate) fn prepare<L: Library>(
         Work::HeapPeak => Box::new(move || {
             constant(heap::measure_in_child_process(L::NAME, name)?.peak_while_loading)
         }),
-        Work::History | Work::Full | Work::Compact => return None,
+        Work::History | Work::Compact => return None,
     };
 
     let is_extrapolated = work == Work::Remote && L::MAX_REMOTE_CHANGES < usize::MAX;

@@ -88,19 +88,6 @@ impl Library for Yrs {
         Ok(document)
     }
 
-    /// Applies all changes to a new document that keeps deleted text, and encodes that document.
-    fn encode_full(_document: &Document, changes: &[Vec<u8>]) -> Result<Vec<u8>, Error> {
-        let options = Options {
-            skip_gc: true,
-            ..Options::with_client_id(ClientID::new(99))
-        };
-        let mut document = Document::new(options);
-        changes
-            .iter()
-            .try_for_each(|change| Self::receive(&mut document, change))?;
-        Self::encode_compact(&document)
-    }
-
     fn encode_compact(document: &Document) -> Result<Vec<u8>, Error> {
         Ok(document
             .doc

@@ -72,8 +72,8 @@ macro_rules! __lattice_by_parts {
             delta
         }
 
-        fn has_dropped_content(&self, earlier: &Self) -> bool {
-            $($crate::Lattice::has_dropped_content(&self.$part, &earlier.$part))||+
+        fn has_deleted_text(&self) -> bool {
+            $($crate::Lattice::has_deleted_text(&self.$part))||+
         }
 
         fn take_piece(&self, additions: &mut Self, budget: &mut usize) -> Self {

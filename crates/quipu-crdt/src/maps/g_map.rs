@@ -117,13 +117,8 @@ impl<K: Clone + Ord, T: Lattice> Lattice for BTreeMap<K, T> {
         changes.iter().filter_map(entry).collect()
     }
 
-    fn has_dropped_content(&self, earlier: &Self) -> bool {
-        let mut earlier = earlier.iter().peekable();
-        self.iter().any(|(key, value)| {
-            earlier
-                .next_if(|(other, _)| *other == key)
-                .is_some_and(|(_, before)| value.has_dropped_content(before))
-        })
+    fn has_deleted_text(&self) -> bool {
+        self.values().any(T::has_deleted_text)
     }
 
     fn take_piece(&self, additions: &mut Self, budget: &mut usize) -> Self {

@@ -95,16 +95,6 @@ impl Journaled {
 }
 
 impl Sequence {
-    /// True if `other` holds the text of a character whose text was dropped here.
-    pub(super) fn lacks_text_of(&self, other: &Self) -> bool {
-        let mut dropped = self.parts().filter(|part| part.text.is_none());
-        dropped.any(|part| {
-            other
-                .parts_within(part.id, part.end())
-                .any(|theirs| theirs.text.is_some())
-        })
-    }
-
     /// False if this sequence evidently lacks a part of `earlier`, as after a swap of two texts.
     fn may_descend_from(&self, earlier: &Self) -> bool {
         let mut writers = earlier.replicas.in_order();

@@ -59,7 +59,7 @@ pub use anchor::{Anchor, Bias};
 pub use history::{Direction, History, Reverted, Selection, Texts};
 pub use offset::{Edit, Offset, OffsetUnit, TextError};
 
-use crate::{Lattice, ReplicaId, VersionVector};
+use crate::{Lattice, NodeName, ReplicaId, VersionVector};
 use change::{Change, Ranges, Run};
 use knowledge::Parts;
 use sequence::{Log, Sequence};
@@ -109,9 +109,8 @@ use whole::Whole;
 /// becomes visible as soon as that text is there.
 ///
 /// # Deleted text
-/// Deleted text is kept as history. [`Text::without_deleted_text`] drops it. The ids of its characters stay as
-/// tombstones, because other characters refer to them. Dropping is safe at any time. The content of deleted text is not
-/// compared, so two equal texts may have different encodings.
+/// No encoding has the content of deleted characters, so it is neither saved nor sent. Their ids stay as tombstones,
+/// because other characters refer to them. A [`History`] keeps its own copy of the text that it can restore.
 ///
 /// # Cost
 /// A text keeps history: the id of each deleted character stays.
@@ -196,6 +195,39 @@ impl Text {
         ))
     }
 
+    /// Inserts a template into a text that has never had content, and returns the delta.
+    ///
+    /// The template counts once, however many replicas write it, and does not return after its deletion. Different
+    /// templates are different characters, so both appear if they are written at the same time.
+    ///
+    /// ```
+    /// use quipu_crdt::{Lattice, Text};
+    ///
+    /// let [mut phone, mut laptop] = [Text::default(), Text::default()];
+    /// phone.ensure("# Title")?;
+    /// phone.join(&laptop.ensure("# Title")?);
+    /// phone.ensure("# Another title")?;
+    /// assert_eq!(phone.to_string(), "# Title");
+    /// # Ok::<(), quipu_crdt::text::TextError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`TextError`] if the template is longer than 2^28 bytes; then nothing is changed.
+    pub fn ensure(&mut self, template: &str) -> Result<Self, TextError> {
+        if !self.is_bottom() {
+            return Ok(Self::default());
+        }
+
+        // The id is the upper 53 bits of the FNV-1a hash, as in JavaScript. Stored texts depend on it.
+        let hash = template
+            .bytes()
+            .fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+                (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+            });
+        let writer = ReplicaId::new(NodeName::new("template"), hash >> 11);
+        self.insert(writer, Offset::Chars(0), template)
+    }
+
     /// Joins `delta` and returns the edits with which an editor turns the old text into the new one.
     pub fn apply(&mut self, delta: &Self, unit: OffsetUnit) -> Vec<Edit> {
         let mut log = Log {
@@ -260,12 +292,7 @@ impl Text {
         self.to_sequence().runs_scanned
     }
 
-    /// Returns the same text without the content of deleted characters. Their ids stay. The result is equal
-    /// to this text, and its encoding is shorter.
-    ///
-    /// Nothing visible depends on deleted content, so the result can be joined with any other copy. A copy
-    /// that still has the deleted text keeps it, and sends it to replicas that do not know those characters
-    /// yet.
+    /// Returns an equal text that has freed the memory of deleted characters. Their ids stay.
     pub fn without_deleted_text(&self) -> Self {
         let mut sequence = self.to_sequence().into_owned();
         sequence.drop_deleted_text();
@@ -405,9 +432,11 @@ impl Lattice for Text {
         self.take_journal(earlier)
     }
 
-    fn has_dropped_content(&self, earlier: &Self) -> bool {
-        // The result of `without_deleted_text` has no journal.
-        matches!(&self.repr, Repr::Full(Whole::Built(sequence)) if sequence.lacks_text_of(&earlier.to_sequence()))
+    fn has_deleted_text(&self) -> bool {
+        match &self.repr {
+            Repr::Delta(change) => !change.deleted().is_empty(),
+            Repr::Full(sequence) => sequence.deleted().next().is_some(),
+        }
     }
 }
 

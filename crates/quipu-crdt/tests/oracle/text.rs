@@ -34,8 +34,14 @@ struct Run {
     id: (ReplicaId, u64),
     left: Option<(ReplicaId, u64)>,
     right: Option<(ReplicaId, u64)>,
+    #[serde(default)]
     text: String,
+    #[serde(default)]
+    dropped: usize,
 }
+
+/// Stands for the content of a deleted character, which no encoding has.
+const DELETED: char = '\0';
 
 fn id((replica, counter): (ReplicaId, u64)) -> Id {
     (number(replica).into(), counter.into())
@@ -47,7 +53,11 @@ fn characters_of(run: &Run) -> impl Iterator<Item = Character> {
     let left = run.left.map(id);
     let right = run.right.map(id);
     (first..)
-        .zip(run.text.chars())
+        .zip(
+            run.text
+                .chars()
+                .chain(std::iter::repeat_n(DELETED, run.dropped)),
+        )
         .map(move |(counter, character)| {
             let left = if counter == first {
                 left
@@ -125,12 +135,22 @@ impl Twin for Text {
             .into_iter()
             .map(read_node)
             .collect();
+        let gone: Vec<Id> = deleted
+            .items()
+            .expect("a list")
+            .into_iter()
+            .map(read_id)
+            .collect();
         let twin_characters: Vec<Character> = nodes
             .iter()
             .map(|node| {
                 (
                     node.id,
-                    node.character,
+                    if gone.contains(&node.id) {
+                        DELETED.into()
+                    } else {
+                        node.character
+                    },
                     node.right.unwrap_or(node.parent),
                     left_of(&nodes, node),
                 )

@@ -184,11 +184,6 @@ fn full_histories_stay_small() {
         assert_eq!(back, text);
         assert_eq!(back.to_string(), trace.end);
 
-        let without = postcard::to_vec(&text.without_deleted_text()).expect("serialises");
-        assert!(without.len() < full.len());
-        let back: Text = postcard::from_bytes(&without).expect("comes back");
-        assert_eq!(back, text);
-
         // A delta has the name of the replica, here in 8 bytes, and on average at most 11 more beside its text.
         assert!(
             bytes - inserted <= deltas * (8 + 11),

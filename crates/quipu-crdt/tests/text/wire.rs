@@ -172,7 +172,17 @@ fn the_readable_encoding_is_as_documented() {
         .expect("within the text");
 
     let json = r#"{"runs":[{"id":["m@1",1],"text":"ab"},{"id":["n@1",1],"left":["m@1",1],"right":["m@1",2],"text":"é"}],"deleted":[["m@1",1,2]]}"#;
-    assert_eq!(serde_json::to_string(&text).expect("serialises"), json);
+    assert_eq!(
+        serde_json::from_str::<Text>(json).expect("well formed"),
+        text
+    );
+    assert_eq!(
+        serde_json::to_string(&text).expect("serialises"),
+        json.replace(
+            r#""text":"ab"}"#,
+            r#""dropped":1},{"id":["m@1",2],"left":["m@1",1],"text":"b"}"#
+        )
+    );
     assert_eq!(recoded_json(&text), text);
 
     for (part, broken) in [
@@ -218,7 +228,8 @@ fn character_ids_can_be_used_up_to_their_maximum() {
     let json = r#"{"runs":[{"id":["m@1",4294967290],"text":"abcd"}],"deleted":[["m@1",4294967291,4294967292]]}"#;
     let mut text: Text = serde_json::from_str(json).expect("well formed");
     assert_eq!(text.to_string(), "acd");
-    assert_eq!(serde_json::to_string(&text).expect("serialises"), json);
+    let written = serde_json::to_string(&text).expect("serialises");
+    assert!(written.contains(r#"{"id":["m@1",4294967292],"left":["m@1",4294967291],"text":"cd"}"#));
     assert_eq!(
         (recoded_binary(&text), recoded_json(&text)),
         (text.clone(), text.clone())
@@ -230,4 +241,47 @@ fn character_ids_can_be_used_up_to_their_maximum() {
         .expect("one number is left");
     assert_eq!(text.insert(m, Offset::Chars(3), "f"), exhausted);
     assert_eq!(text.to_string(), "acde");
+}
+
+#[test]
+fn no_encoding_has_deleted_text() {
+    let mut text = Text::default();
+    let start = text
+        .insert(replica("m"), Offset::Chars(0), "pin ")
+        .expect("at the start");
+    let typed = text
+        .insert(replica("m"), Offset::Chars(4), "4711 ok")
+        .expect("at the end");
+    let deleted = text
+        .delete(replica("m"), Offset::Chars(4)..Offset::Chars(8))
+        .expect("within the text");
+
+    // The last one waits for the start of the text.
+    for part in [
+        text.since(&start.version()),
+        text.clone(),
+        typed.joined(&deleted),
+    ] {
+        let json = serde_json::to_vec(&part).expect("serialises");
+        for bytes in [
+            json,
+            part.save(),
+            part.encode_short(),
+            quipu_crdt::wire::encode(&part),
+        ] {
+            assert!(!bytes.windows(4).any(|bytes| bytes == b"4711"));
+        }
+        assert_eq!(start.clone().joined(&recoded_binary(&part)), text);
+    }
+}
+
+/// The incarnation is the published FNV-1a hash of "a", without its lowest 11 bits.
+#[test]
+fn the_writer_of_a_template_is_the_same_as_in_javascript() {
+    let name = quipu_crdt::NodeName::new("template");
+    let writer = quipu_crdt::ReplicaId::new(name, 0xaf63_dc4c_8601_ec8c >> 11);
+    assert_eq!(
+        Text::default().ensure("a"),
+        Text::default().insert(writer, Offset::Chars(0), "a")
+    );
 }

@@ -32,6 +32,7 @@ use crate::cache::Cache;
 use crate::catch_up::{CatchUp, Parcel};
 use crate::delta_log::{DeltaLog, Position, Session};
 use crate::draft::Draft;
+use crate::erasure::Erasure;
 use crate::error::{CallError, Error};
 use crate::handover::Handover;
 use crate::limits::{FORMAT, Limits, MAX_MESSAGE_BYTES, MAX_TRANSFERS};
@@ -82,8 +83,7 @@ pub(crate) struct Gossip<T> {
     recent: DeltaLog,
     /// The deltas for the next write. Each has a caller that waits for it, which limits their number.
     unwritten: Vec<Vec<u8>>,
-    /// True if the log holds deleted text that an update has dropped.
-    needs_snapshot: bool,
+    pub(crate) erasure: Erasure,
     receipts: Cache<Session, Receipts>,
     catch_ups: Cache<Session, CatchUp<T>>,
     pieces: Pieces<T>,
@@ -116,12 +116,12 @@ impl<T: State> Gossip<T> {
             dataset,
             limits,
             defaults_written: if state.is_bottom() { u64::MAX } else { 0 },
+            erasure: Erasure::new(state.has_deleted_text()),
             state,
             state_bytes,
             draft: Draft::default(),
             recent: DeltaLog::new(limits.recent_bytes),
             unwritten: Vec::new(),
-            needs_snapshot: false,
             receipts: Cache::new(limits.peers, 0),
             catch_ups: Cache::new(MAX_TRANSFERS, MAX_MESSAGE_BYTES),
             pieces: Pieces::new(limits.senders),
@@ -143,24 +143,18 @@ impl<T: State> Gossip<T> {
         reserve: &mut Reserve,
     ) -> Result<R, CallError<E>> {
         let id = self.handover.writer()?;
-        let (result, update) = self.draft.run(&self.state, |state| change(state, id))?;
-        if update.delta.value.is_bottom() && update.trimmed.is_none() {
+        let (result, delta) = self.draft.run(&self.state, |state| change(state, id))?;
+        if delta.value.is_bottom() {
             return Ok(result);
         }
-        reserve(update.delta.bytes.len()).inspect_err(|_| self.draft.discard())?;
+        reserve(delta.bytes.len()).inspect_err(|_| self.draft.discard())?;
 
-        if let Some(trimmed) = update.trimmed {
-            self.state = trimmed;
-            self.needs_snapshot = true;
-            self.recent.clear();
-            self.catch_ups.clear();
-        }
-        if self.state.defend_defaults(&update.delta.value).is_some() {
+        if self.state.defend_defaults(&delta.value).is_some() {
             self.defaults_written = (self.limits.clock)().as_millis().try_into().unwrap_or(0);
         }
         self.handover.record_write();
 
-        let changes = self.apply(update.delta);
+        let changes = self.apply(delta);
         self.drop_tombstones(&self.spent_tombstones(&changes), reserve);
         Ok(result)
     }
@@ -259,15 +253,16 @@ impl<T: State> Gossip<T> {
         mem::take(&mut self.unwritten)
     }
 
+    /// True if the log should be compacted now, because it may hold deleted text.
     pub(crate) fn needs_snapshot(&self) -> bool {
-        self.needs_snapshot
+        self.erasure.is_due(self.limits.clock)
     }
 
     /// Encodes the state for a compaction.
     pub(crate) fn snapshot(&mut self) -> Vec<u8> {
         let snapshot = wire::encode(&self.state);
         self.state_bytes = snapshot.len();
-        self.needs_snapshot = false;
+        self.erasure.begin((self.limits.clock)(), snapshot.len());
         snapshot
     }
 
@@ -282,6 +277,7 @@ impl<T: State> Gossip<T> {
     /// Stores and sends a delta of this replica, which the draft already has. Returns its value.
     fn apply(&mut self, delta: Delta<T>) -> T {
         self.recent.append(self.session, Some(&delta.bytes));
+        self.erasure.record(&delta.value, self.recent.head());
         self.state.join(&delta.value);
         self.state_bytes += delta.bytes.len();
         self.unwritten.push(delta.bytes);

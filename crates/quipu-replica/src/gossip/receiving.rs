@@ -202,6 +202,7 @@ impl<T: State> Gossip<T> {
         let passed_on = batch.deltas.first().filter(|_| is_passed_on);
         self.recent
             .append(message.from, passed_on.map(Vec::as_slice));
+        self.erasure.record(&batch.value, self.recent.head());
         self.state_bytes += batch.bytes();
         self.unwritten.append(&mut batch.deltas);
         self.draft.join(&batch.value);

@@ -4,6 +4,7 @@
 
 mod catch_ups;
 mod datasets;
+mod deleted_text;
 mod deploys;
 mod directories;
 mod exchanges;

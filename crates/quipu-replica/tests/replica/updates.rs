@@ -332,28 +332,3 @@ fn an_update_does_not_compare_large_fields() {
     let added = draft.add(2000);
     assert_eq!(draft.take_changes(&earlier), Some(added));
 }
-
-#[test]
-fn dropped_text_leaves_the_log_and_reaches_no_new_peer() {
-    let root = tempdir().unwrap();
-    let paris = open::<Page>(&root, "paris");
-    paris
-        .update(|page, me| page.body.insert(me, Offset::Chars(0), "a secret"))
-        .unwrap();
-    let drop_secret = |page: &mut Page, me| {
-        page.body.delete(me, Offset::Chars(2)..Offset::Chars(8))?;
-        page.body = page.body.without_deleted_text();
-        Ok::<_, TextError>(())
-    };
-    let has_secret = |name: &str| {
-        let log = std::fs::read(root.path().join(name).join("log")).unwrap();
-        log.windows(6).any(|bytes| bytes == b"secret")
-    };
-    assert!(has_secret("paris"));
-
-    paris.update(drop_secret).unwrap();
-    let tokyo = open::<Page>(&root, "tokyo");
-    sync(&paris, &tokyo);
-    assert_eq!(tokyo.read(|page| page.body.to_string()).unwrap(), "a ");
-    assert!(!has_secret("paris") && !has_secret("tokyo"));
-}

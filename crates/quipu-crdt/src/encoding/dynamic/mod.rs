@@ -122,7 +122,7 @@ impl AnyState {
         }
     }
 
-    /// Drops the content of deleted characters from all texts, like [`Text::without_deleted_text`](crate::Text).
+    /// Frees the memory of deleted characters in all texts, like [`Text::without_deleted_text`](crate::Text).
     /// The cost is linear in the size of the texts.
     pub fn drop_deleted_text(&mut self) {
         match &mut self.0 {
@@ -260,7 +260,7 @@ impl AnyState {
         self.encode_parts(Erased::version)
     }
 
-    /// Encodes the state. Equal states have equal bytes once their deleted text is dropped.
+    /// Encodes the state. Equal states have equal bytes.
     pub fn encode(&self) -> Vec<u8> {
         self.encode_parts(Erased::encode)
     }

@@ -11,8 +11,8 @@
 //! The *short* encoding is the delta encoding without the format version, the type tag and the length. Only
 //! [`Text::encode_short`] writes it.
 //!
-//! Apart from that, the content determines the choice, so each state has one encoding (except for deleted text, which
-//! may have been dropped).
+//! Apart from that, the content determines the choice, so each state has one encoding. No encoding has the content of
+//! deleted characters. The decoders accept it, because earlier releases wrote it.
 //!
 //! Decoding validates its input. Memory grows only as data arrives. A compressed column may expand only by a limited
 //! factor ([`columns::NUMBERS`], [`columns::TEXT`]), and the encoder stays within it. Each id may be used only once,
@@ -41,9 +41,10 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::change::{Change, Ranges};
+use super::change::{Change, IdRange, Ranges};
+use super::sequence::Sequence;
 use super::{Repr, Text};
-use crate::encoding;
+use crate::{Lattice, encoding};
 
 /// The largest text of a delta encoding, in bytes.
 const DELTA_MAX_BYTES: usize = 256;
@@ -53,25 +54,48 @@ const KEYSTROKE_BYTES: usize = 64;
 
 impl Serialize for Text {
     /// Human-readable formats get
-    /// `{"runs": [{"id": ["n0@1f", 1], "text": "abc"}], "deleted": [["n0@1f", 2, 3]]}`. A run may also have
-    /// the ids `left` and `right` of its origins. If its text was dropped, it has the number of its
+    /// `{"runs": [{"id": ["n0@1f", 1], "text": "abc"}], "deleted": [["n1@2e", 2, 3]]}`. A run may also have
+    /// the ids `left` and `right` of its origins. If it is deleted, it has the number of its
     /// characters, `dropped`, instead of `text`. A deletion has the first number and the one after the last.
     /// Binary formats get a sequence of bytes.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if encoding::is_readable(&serializer) {
-            return readable::ReadableText::of(&self.to_sequence()).serialize(serializer);
+            let text = self.without_deleted_text();
+            return readable::ReadableText::of(&text.to_sequence()).serialize(serializer);
         }
 
+        let text = self.to_encodable();
         let mut bytes = Vec::with_capacity(KEYSTROKE_BYTES);
-        match self.as_delta() {
+        match text.as_delta() {
             Some(change) => delta::write(&change, &mut bytes),
-            None => full::write(&self.to_sequence(), columns::write, &mut bytes),
+            None => full::write(&text.to_sequence(), columns::write, &mut bytes),
         }
         serializer.serialize_bytes(&bytes)
     }
 }
 
 impl Text {
+    /// This text in a form whose binary encoding has no deleted content.
+    fn to_encodable(&self) -> Cow<'_, Self> {
+        let needs_copy = match &self.repr {
+            Repr::Delta(change) => change.inserted_run().is_some_and(|run| {
+                let overlaps = |range: &IdRange| {
+                    range.replica == run.id.replica
+                        && range.start < run.end()
+                        && run.id.seq < range.end
+                };
+                change.deleted().iter().any(overlaps)
+            }),
+            Repr::Full(sequence) => !is_written_as_pieces(sequence) && self.has_deleted_text(),
+        };
+
+        if needs_copy {
+            Cow::Owned(self.without_deleted_text())
+        } else {
+            Cow::Borrowed(self)
+        }
+    }
+
     /// The text as one change, if that fits into the delta encoding.
     fn as_delta(&self) -> Option<Cow<'_, Change>> {
         match &self.repr {
@@ -83,6 +107,15 @@ impl Text {
                 .map(Cow::Owned),
         }
     }
+}
+
+/// True if all characters go into the columns of the full encoding, whose writer skips deleted content. Pending runs and
+/// deltas are written whole, and a text without visible characters may become a delta.
+fn is_written_as_pieces(sequence: &Sequence) -> bool {
+    !sequence.has_inconsistent_origins
+        && sequence.pending.is_empty()
+        && sequence.slices().next().is_some()
+        && sequence.as_change().is_none()
 }
 
 fn fits_delta_encoding(change: &Change) -> bool {
@@ -193,7 +226,7 @@ impl fmt::Display for Malformed {
 }
 
 /// Sorts decoded deletions, and rejects ranges that overlap or touch. Their order is not checked.
-fn disjoint_ranges(ranges: Vec<super::change::IdRange>) -> Result<Ranges, Malformed> {
+fn disjoint_ranges(ranges: Vec<IdRange>) -> Result<Ranges, Malformed> {
     let count = ranges.len();
     let ranges = Ranges::of(ranges);
     if ranges.as_slice().len() == count {

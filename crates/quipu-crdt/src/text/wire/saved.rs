@@ -74,7 +74,11 @@ impl Text {
             encoded.extend_from_slice(&saved.bytes);
         } else {
             encoded.extend_from_slice(&[0; HEAD]);
-            full::write(&self.to_sequence(), columns::write_plain, &mut encoded);
+            full::write(
+                &self.to_encodable().to_sequence(),
+                columns::write_plain,
+                &mut encoded,
+            );
             let digest = xxh3_64(&encoded[HEAD..]);
             encoded[0] = TAG;
             encoded[1..HEAD].copy_from_slice(&digest.to_le_bytes());
@@ -149,8 +153,8 @@ pub(super) fn read(encoded: &[u8]) -> Result<Sequence, Malformed> {
     Ok(sequence)
 }
 
-/// Checks the digest and finds the visible text. The history is decoded later, unless it has pending changes or the
-/// text is longer than a span.
+/// Checks the digest and finds the visible text. The history is decoded later, unless it has pending changes or
+/// deleted text, or the text is longer than a span.
 fn open(encoded: &[u8]) -> Result<Whole, Malformed> {
     let mut input = Input::new(verify_digest(encoded)?);
     if input.byte()? != delta::FULL {
@@ -166,13 +170,13 @@ fn open(encoded: &[u8]) -> Result<Whole, Malformed> {
         next()?;
     }
     let (text, end) = next()?;
-    let _deleted_text = next()?;
+    let (deleted_text, _) = next()?;
     let (pending, _) = next()?;
     input.finish()?;
     let visible = core::str::from_utf8(text).map_err(|_| Malformed::BadText)?;
 
-    if !pending.is_empty() || text.len() > Span::MAX_BYTES {
-        // The pending changes may have visible text.
+    if !pending.is_empty() || !deleted_text.is_empty() || text.len() > Span::MAX_BYTES {
+        // The pending changes may have visible text, and deleted text must not be saved again.
         return Ok(read(encoded)?.into());
     }
 

@@ -66,6 +66,15 @@ impl Encoded {
         self
     }
 
+    /// The columns that this release writes for the same sequence.
+    fn without_deleted_text(self) -> Self {
+        let deleted: u8 = self.0[VISIBLE].iter().skip(1).step_by(2).sum();
+        if deleted == 0 {
+            return self;
+        }
+        self.with(KEPT, &[0, deleted]).with(DELETED_TEXT, b"")
+    }
+
     fn bytes(&self) -> Vec<u8> {
         let mut bytes = vec![delta::FULL, 2, 1, b'm', 1, 1, b'n', 1];
         for column in &self.0 {
@@ -151,7 +160,7 @@ fn sequences_encode_to_the_expected_columns() {
 
         let mut written = Vec::new();
         write(&sequence, columns::write, &mut written);
-        assert_eq!(written, encoded.bytes());
+        assert_eq!(written, encoded.without_deleted_text().bytes());
     }
 
     let kept = deleted()

@@ -234,7 +234,7 @@ fn write_origin(id: Local, to: &mut Vec<u8>) {
     write_number(u64::from(id.seq), to);
 }
 
-/// Writes the visibility of all characters, and their texts.
+/// Writes the visibility of all characters, and the visible text.
 fn write_contents(sequence: &Sequence, to: &mut Columns) {
     let mut visible = Alternating::default();
     let mut kept = Alternating::default();
@@ -242,14 +242,11 @@ fn write_contents(sequence: &Sequence, to: &mut Columns) {
     for span in sequence.tree.iter() {
         visible.add(!span.deleted, span.chars, &mut to.visible);
         if span.deleted {
-            kept.add(span.text != Span::DROPPED, span.chars, &mut to.kept);
-        }
-        let column = if span.deleted {
-            &mut to.deleted_text
+            kept.add(false, span.chars, &mut to.kept);
         } else {
-            &mut to.text
-        };
-        column.extend_from_slice(sequence.replicas.text(span).as_bytes());
+            to.text
+                .extend_from_slice(sequence.replicas.text(span).as_bytes());
+        }
     }
     visible.finish(&mut to.visible);
     kept.finish(&mut to.kept);

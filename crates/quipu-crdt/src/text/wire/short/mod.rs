@@ -29,8 +29,9 @@ impl Text {
     /// one run of characters or more than 256 bytes, such as whole texts, and empty deltas are written as
     /// `wire::encode` writes them.
     pub fn encode_short(&self) -> Vec<u8> {
-        let Some(change) = self.as_delta() else {
-            return encode(self);
+        let text = self.to_encodable();
+        let Some(change) = text.as_delta() else {
+            return encode(&*text);
         };
         let replicas = delta::replicas(&change);
         if replicas.is_empty() {
