@@ -198,3 +198,30 @@ impl Handover {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use quipu_crdt::NodeName;
+
+    use super::*;
+    use crate::delta_log::DeltaLog;
+
+    /// The simulation has one thread, so its calls never overlap with the write of a gift's changes.
+    #[test]
+    fn an_id_is_adopted_only_once_its_changes_are_durable() {
+        let [fresh, spare] = [1, 2].map(|number| ReplicaId::new(NodeName::new("paris"), number));
+        let giver = Session(7);
+        let mut log = DeltaLog::new(100);
+        let before = log.head();
+        log.append(giver, None);
+
+        let mut handover = Handover::new(fresh, false, 1);
+        let gift = Gift {
+            nonce: handover.notes_for(giver, true).nonce.unwrap(),
+            ids: vec![spare],
+        };
+        assert!(handover.accept(giver, &gift, log.head()));
+        assert_eq!(handover.adopt(before, |_| true), None);
+        assert_eq!(handover.adopt(log.head(), |_| true), Some(spare));
+    }
+}
