@@ -201,6 +201,8 @@ impl Cluster {
         self.run_until_goal(Self::check_all_serving)?;
         self.prepare_workload()?;
 
+        // Without `fsync always`, an early power cut would make a site forget the modes that the checks assume.
+        self.running().into_iter().for_each(|at| self.sync(at));
         self.timing.sync = sync;
         Ok(())
     }
