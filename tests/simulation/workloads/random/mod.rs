@@ -598,10 +598,12 @@ impl Cluster {
         }
         // Keys with a TTL can only be compared at one moment.
         let sites = self.machines.iter().filter_map(Machine::site);
-        let latest = WallTime(sites.map(Site::now).max().unwrap_or(0));
+        let latest = sites.map(Site::now).max().unwrap_or(0);
 
-        for site in self.running() {
-            self.site(site).set_trusted_time(latest);
+        for at in self.running() {
+            // The clock of a new home can trail its host's, so that the locks of the previous one last.
+            let site = self.site(at);
+            site.set_trusted_time(WallTime(latest + site.inspect().lag()));
         }
         for site in self.running() {
             self.check_durability(site)?;
