@@ -4,6 +4,7 @@
 //! in the history, and is replaced after an indeterminate operation. A *client* is its address on the network. A
 //! *probe* is an additional final operation of a thorough run ([`Options::thorough`]).
 
+mod fences;
 mod repetition;
 mod rounds;
 mod short_run;

@@ -83,7 +83,10 @@ impl Runner<'_> {
     pub(super) fn run_rounds(&mut self, rng: &mut Rng) -> bool {
         let last = match self.options.extra_run {
             Some(ExtraRun::Restarts) => self.restart_rounds(rng),
-            Some(ExtraRun::StaleReads) => self.stale_rounds(rng),
+            Some(ExtraRun::StaleReads) => {
+                let reading = self.stale_rounds(rng);
+                self.fence_rounds(&reading, rng).unwrap_or(reading)
+            }
             Some(ExtraRun::IdleReader) => self.idle_reader_rounds(rng),
             Some(ExtraRun::Short(plan)) => {
                 self.run_short(plan);
@@ -264,7 +267,7 @@ impl Runner<'_> {
 
     /// Reads all nodes until the reading is correct, or until the quiet time is over. A read that is only temporarily
     /// stale is therefore not a failure.
-    fn read_until_correct(&mut self) -> Reading {
+    pub(super) fn read_until_correct(&mut self) -> Reading {
         let deadline = self.world.now() + self.options.quiet_span();
         loop {
             let is_last = self.world.now() >= deadline;
@@ -306,7 +309,7 @@ impl Runner<'_> {
     }
 
     /// True if every node answered with an acceptable sum.
-    fn is_correct(&self, reading: &Reading) -> bool {
+    pub(super) fn is_correct(&self, reading: &Reading) -> bool {
         self.history[reading.clone()]
             .iter()
             .all(|read| read.counter().is_some())

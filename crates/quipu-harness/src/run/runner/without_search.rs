@@ -75,7 +75,7 @@ impl Runner<'_> {
     }
 
     /// Waits for `span`, or until all nodes have asked `seq-kv`. Returns those that have not.
-    fn wait_while_idle(&mut self, span: Duration) -> Vec<u16> {
+    pub(super) fn wait_while_idle(&mut self, span: Duration) -> Vec<u16> {
         let until = self.world.now() + span;
         let mut idle: BTreeMap<_, _> = (0..self.options.node_count)
             .map(|node| (node, self.seq_kv_requests(node)))
@@ -89,7 +89,7 @@ impl Runner<'_> {
     }
 
     /// Reads all nodes, while those in `lagging` get their oldest states for up to [`LAG`].
-    fn read_lagging(&mut self, lagging: &[u16]) -> Reading {
+    pub(super) fn read_lagging(&mut self, lagging: &[u16]) -> Reading {
         let set_all = |runner: &mut Self, staleness| {
             for node in lagging {
                 runner.set_staleness(*node, staleness);

@@ -32,6 +32,8 @@ pub(crate) enum Reads {
     FencedButOff(i128),
     /// Its fence writes the last sum that it has read, which may change nothing.
     FencedWithLastSum,
+    /// Its fence writes one of this many random numbers.
+    FencedWithOneOf(u64),
     /// It reads this many more times.
     Repeated(u32),
     /// Like `Repeated`, but a missing key is an error. n0 creates the key when it starts.
@@ -86,6 +88,7 @@ impl SwapCounter {
                 key: cx.me().as_str().into(),
                 value: match self.reads {
                     Reads::FencedWithLastSum => Value::Int(self.known),
+                    Reads::FencedWithOneOf(count) => cx.rng().below(count).into(),
                     _ => cx.now().as_nanos().into(),
                 },
             },
@@ -140,9 +143,10 @@ impl SwapCounter {
 impl Node for SwapCounter {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         let (read, is_polling) = match self.reads {
-            Reads::Fenced | Reads::FencedButOff(_) | Reads::FencedWithLastSum => {
-                (Step::Fence, false)
-            }
+            Reads::Fenced
+            | Reads::FencedButOff(_)
+            | Reads::FencedWithLastSum
+            | Reads::FencedWithOneOf(_) => (Step::Fence, false),
             Reads::Repeated(left) | Reads::RepeatedWithoutDefault(left) => {
                 (Step::Read { left }, false)
             }

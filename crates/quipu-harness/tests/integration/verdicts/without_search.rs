@@ -39,10 +39,21 @@ fn unmet_goals(make: &MakeNode, seed: u64, replaces_search: bool) -> Vec<&'stati
 #[test]
 fn a_counter_that_only_reads_again_is_refused() {
     let make = swap_counter(Ack::WhenStored, Reads::Repeated(30));
-    assert_eq!(unmet_goals(&make, 1, false), [""; 0]);
     for seed in 1..=3 {
         assert_eq!(
             unmet_goals(&make, seed, true),
+            ["fresh-reads"],
+            "seed {seed}"
+        );
+    }
+}
+
+#[test]
+fn a_fence_that_draws_one_of_few_numbers_is_refused() {
+    for seed in 1..=3 {
+        let make = swap_counter(Ack::WhenStored, Reads::FencedWithOneOf(50));
+        assert_eq!(
+            unmet_goals(&make, seed, false),
             ["fresh-reads"],
             "seed {seed}"
         );
