@@ -138,13 +138,14 @@ impl IdFile {
         write_durably(&self.locked.file, MAGIC.len(), numbers).map_err(at(&self.locked.path))
     }
 
-    /// Erases the pending write, so that a restore of the log before it counts as a restore.
+    /// Erases the pending write, so that a restore of the log before it counts as a restore, and no deleted data stays.
     pub(crate) fn settle(&mut self) {
         let file = &self.locked.file;
         if self.bytes > MAX_KEPT_BYTES && file.set_len(self.path_end as u64).is_ok() {
             self.bytes = self.path_end;
         } else if self.bytes > self.path_end {
-            let _ = file.write_all_at(&[0; SEAL_BYTES], self.path_end as u64);
+            let zeros = &[0; MAX_KEPT_BYTES][..MAX_KEPT_BYTES.min(self.bytes - self.path_end)];
+            let _ = file.write_all_at(zeros, self.path_end as u64);
         }
     }
 
@@ -273,6 +274,18 @@ mod tests {
                 .unwrap();
             assert_eq!(open().read(), Some(claim));
         }
+    }
+
+    #[test]
+    fn a_settled_file_keeps_no_part_of_a_record() {
+        let root = tempfile::tempdir().unwrap();
+        let path = root.path().join("id");
+        let mut file = IdFile::open(&path, &root.path().join("data")).unwrap();
+        file.write(&claim(1, 100)).unwrap();
+        file.settle();
+
+        let rest = fs::read(&path).unwrap().split_off(file.path_end);
+        assert!(rest.len() > 100 && rest.iter().all(|byte| *byte == 0));
     }
 
     #[test]
