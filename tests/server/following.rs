@@ -6,7 +6,7 @@
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 
-use quipu_testkit::{Client, Site, accept};
+use quipu_testkit::{Client, Signal, Site, accept};
 
 use crate::ranges::Machine;
 
@@ -254,7 +254,7 @@ fn deletions_are_reported_only_if_another_site_can_evict() {
 }
 
 #[test]
-fn promotion_reports_a_site_that_is_down_and_may_evict_later() {
+fn promotion_reports_a_site_that_is_down() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
     tokyo.until_member();
@@ -267,9 +267,34 @@ fn promotion_reports_a_site_that_is_down_and_may_evict_later() {
     });
 
     let info = send_changes(&mut link, "SET k 1");
-    let warning =
-        "+OK, but left out: 1 (sites that do not have all data yet, and may evict keys): tokyo";
+    let warning = "+OK, but left out: 1 (sites that do not have all data yet): tokyo";
     assert_eq!(promote(&source, &mut client, &info), warning);
+}
+
+#[test]
+#[ignore = "slow: waits in real time"]
+fn neither_the_offset_nor_the_promotion_confirms_data_that_a_linked_site_lacks() {
+    let paris = Site::start("paris", "");
+    let tokyo = Site::join("tokyo", &paris);
+    let (source, mut client) = FakeRedis::attach(&paris);
+    let mut link = source.full_sync(b"");
+    client.until("INFO replication", |info| {
+        info.contains("master_link_status:up")
+    });
+
+    let first = send_changes(&mut link, "SET k 1");
+    let offset = encode_command("SET k 1").len();
+    let is_first = |info: &str| info.contains(&format!("slave_repl_offset:{offset}\\r"));
+    client.until("INFO replication", is_first);
+
+    tokyo.process.signal(Signal::STOP);
+    send_changes(&mut link, "SET k 2");
+    client.until("GET k", |reply| reply == "\"2\"");
+    assert!(is_first(&client.call("INFO replication")));
+
+    let reply = promote(&source, &mut client, &first);
+    let warning = "+OK, but left out: 1 (sites that do not have all data yet)";
+    assert!(reply.starts_with(warning), "{reply}");
 }
 
 #[test]

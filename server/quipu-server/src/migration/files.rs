@@ -74,7 +74,7 @@ pub fn import_files(
         // The held TTLs must also be released after a failed or interrupted import.
         let ended = import
             .end_replay()
-            .and_then(|()| import.count_final_evictions());
+            .and_then(|()| import.confirm_with_sites());
         match result {
             Ok(()) => ended?,
             Err(ImportStop::Interrupted) => return ended,

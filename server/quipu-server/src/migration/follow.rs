@@ -79,6 +79,8 @@ struct FollowState {
     replication_id: Option<String>,
     /// The offset up to which the changes of the Redis are executed here, in bytes.
     offset: u64,
+    /// The offset up to which all linked sites have them. Clients may move to any site once it has reached theirs.
+    shared_offset: u64,
     /// The offset that the thread must reach before it ends, if it is known.
     end: u64,
     /// The time at which the latest bytes arrived, by [`monotonic`].
@@ -127,7 +129,7 @@ impl FollowProgress {
     pub(crate) fn write_info(&self, info: &mut InfoText) {
         let FollowState {
             stage,
-            offset,
+            shared_offset,
             last_io,
             summary,
             error,
@@ -144,7 +146,7 @@ impl FollowProgress {
         info.add("master_link_status", link);
         info.add("master_last_io_seconds_ago", silence);
         info.add_flag("master_sync_in_progress", *stage == SyncStage::Syncing);
-        info.add("slave_repl_offset", offset);
+        info.add("slave_repl_offset", shared_offset);
         info.slave_read_only(false);
         info.master_sync_keys(summary.keys);
         info.add("master_sync_commands", summary.commands);
@@ -469,7 +471,7 @@ impl Follower {
         // If this fails, the server releases the TTLs when the connection ends.
         let ended = import
             .end_replay()
-            .and_then(|()| import.count_final_evictions());
+            .and_then(|()| import.confirm_with_sites());
         let ended = ended.and_then(|()| self.report_unreplicated_servers(&mut import));
 
         self.publish_summary(&import);
@@ -664,6 +666,9 @@ impl Follower {
             if monotonic() >= counted + INTERVAL {
                 // This also keeps the connection from being idle.
                 import.count_evicted()?;
+                if import.wait_for_sites(INTERVAL)? == 0 {
+                    self.progress.state().shared_offset = self.sent_offset;
+                }
                 counted = monotonic();
             }
             if wants_ack || !input.has_more() || monotonic() >= finished + MAX_DELAY {
@@ -681,7 +686,12 @@ impl Follower {
     fn apply_pending(&self, import: &mut Import) -> Result<(), ImportError> {
         import.wait_for_replies()?;
         self.publish_summary(import);
-        self.progress.state().offset = self.sent_offset;
+
+        let mut state = self.progress.state();
+        state.offset = self.sent_offset;
+        if !import.has_linked_sites() {
+            state.shared_offset = self.sent_offset;
+        }
         Ok(())
     }
 

@@ -73,7 +73,7 @@ const FATAL: [&str; 7] = [
 ];
 
 /// Time for which the end of a migration waits until the linked sites have its data, in milliseconds.
-const WAIT_TIMEOUT: &[u8] = b"10000";
+const WAIT_TIMEOUT: u64 = 10_000;
 
 /// The time between two requests for the other sites' reports about their evictions, and the maximum number of requests.
 /// A site can wait 30 seconds before it evicts.
@@ -82,7 +82,7 @@ const MAX_REPORT_REQUESTS: usize = 1200;
 
 const EVICTED_HERE: &str = "the server has evicted keys, because its memory is full";
 const EVICTED_ELSEWHERE: &str = "another site has evicted or deleted keys";
-const UNSYNCED_SITES: &str = "sites that do not have all data yet, and may evict keys";
+const UNSYNCED_SITES: &str = "sites that do not have all data yet";
 const UNFINISHED_SITES: &str =
     "sites that have not confirmed that the data fits, and may evict keys";
 
@@ -97,6 +97,12 @@ struct Evicted {
 fn eviction_reports(status: ServerStatus) -> BTreeMap<String, u64> {
     let reports = status.eviction_reports.into_iter();
     reports.map(|it| (it.name, it.finished_at)).collect()
+}
+
+/// Returns the names of the other sites whose links are in this state.
+fn peers(status: &ServerStatus, link: Connectivity) -> impl Iterator<Item = &str> {
+    let peers = status.peers.iter().filter(move |peer| peer.link == link);
+    peers.map(|peer| peer.name.as_str())
 }
 
 /// A command whose reply has not arrived.
@@ -149,6 +155,8 @@ pub struct Import {
     has_first_chunk: bool,
     /// The server's eviction counts when they were last fetched.
     evicted: Evicted,
+    /// The number of other sites that were linked then.
+    linked_sites: u64,
     summary: Summary,
 }
 
@@ -181,6 +189,7 @@ impl Import {
             is_replaying: false,
             has_first_chunk: false,
             evicted: Evicted::default(),
+            linked_sites: 0,
             summary: Summary::default(),
         }
     }
@@ -314,9 +323,10 @@ impl Import {
         status.map_err(|error| ImportError::Refused(error.to_string()))
     }
 
-    /// Reads the server's counts of evicted keys. A Redis has no other sites.
+    /// Reads the server's counts of evicted keys, and of linked sites. A Redis has no other sites.
     fn fetch_evictions(&mut self) -> Result<Evicted, ImportError> {
         let status = self.fetch_status()?;
+        self.linked_sites = peers(&status, Connectivity::Up).count() as u64;
         Ok(Evicted {
             here: status.evicted_keys.unwrap_or(0),
             elsewhere: status.evicting_peers_removed_keys.unwrap_or(0),
@@ -337,30 +347,40 @@ impl Import {
         Ok(())
     }
 
-    /// Counts evictions after the last write. A linked site that can evict first reports that it has made room. A
-    /// site without a link is reported, because it may evict when it returns.
-    pub(super) fn count_final_evictions(&mut self) -> Result<(), ImportError> {
-        let status = self.fetch_status()?;
-        let peers = |link| status.peers.iter().filter(move |peer| peer.link == link);
+    pub(super) const fn has_linked_sites(&self) -> bool {
+        self.linked_sites > 0
+    }
 
-        for absent in peers(Connectivity::Down) {
-            self.summary
-                .leave_out(UNSYNCED_SITES, absent.name.as_bytes(), 1);
+    /// Waits until the linked sites have all data so far. Returns the number of those that lack some after `timeout`, in
+    /// milliseconds.
+    pub(super) fn wait_for_sites(&mut self, timeout: u64) -> Result<u64, ImportError> {
+        if !self.has_linked_sites() {
+            return Ok(0);
         }
 
-        if matches!(status.evicting_peers, None | Some(0)) {
-            return self.count_evicted();
-        }
-
-        let linked = peers(Connectivity::Up).count() as u64;
-        let reached = match self.call(&[b"WAIT", linked.to_string().as_bytes(), WAIT_TIMEOUT])? {
+        let [sites, timeout] = [self.linked_sites, timeout].map(|number| number.to_string());
+        let reached = match self.call(&[b"WAIT", sites.as_bytes(), timeout.as_bytes()])? {
             Reply::Integer(sites) => sites.unsigned_abs(),
             _ => 0,
         };
-        self.summary
-            .leave_out(UNSYNCED_SITES, b"", linked.saturating_sub(reached));
+        Ok(self.linked_sites.saturating_sub(reached))
+    }
 
-        self.wait_for_eviction_reports()?;
+    /// Waits until the other sites have all data, and have made room for it. Reports those that have not, and all
+    /// evictions. The data has bypassed the home, so it would be missing after the loss of this site.
+    pub(super) fn confirm_with_sites(&mut self) -> Result<(), ImportError> {
+        let status = self.fetch_status()?;
+        for absent in peers(&status, Connectivity::Down) {
+            self.leave_out(UNSYNCED_SITES, absent.as_bytes());
+        }
+
+        self.linked_sites = peers(&status, Connectivity::Up).count() as u64;
+        let lagging = self.wait_for_sites(WAIT_TIMEOUT)?;
+        self.summary.leave_out(UNSYNCED_SITES, b"", lagging);
+
+        if status.evicting_peers > Some(0) {
+            self.wait_for_eviction_reports()?;
+        }
         self.count_evicted()
     }
 
