@@ -8,8 +8,9 @@ sources=$1 port=$2
 shift 2
 [ $# -gt 0 ] || set -- type/incr type/string bitops bitfield sort type/list type/list-2 type/list-3 type/set type/zset \
     type/stream type/stream-cgroups geo type/hash type/hash-field-expire hyperloglog expire scan keyspace protocol multi \
-    pubsub pubsubshard dump other slowlog introspection introspection-2 info info-command latency-monitor \
+    pubsub pubsubshard tracking scripting functions dump other slowlog introspection introspection-2 info info-command latency-monitor \
     acl acl-v2 maxmemory
+skipped=$(cd "$(dirname "$0")" && pwd)/redis_suite_skipped.txt
 cd "$sources" || exit
 for unit; do
     # Redis skips these units on an external server. Run a copy without the parts that must start a server.
@@ -28,7 +29,7 @@ for unit; do
         sed "$parts; s/external:skip//" "tests/unit/$unit.tcl" >"tests/unit/$file.tcl"
     fi
     tclsh tests/test_helper.tcl --host 127.0.0.1 --port "$port" --durable --ignore-encoding --ignore-digest \
-        --tags '-needs:repl -needs:debug -needs:pfdebug' --single "unit/$file" >quipu.log 2>&1
+        --tags '-needs:repl -needs:debug -needs:pfdebug' --skipfile "$skipped" --single "unit/$file" >quipu.log 2>&1
     # The output repeats the failed tests at its end.
     awk -v unit="$unit" '
         { gsub(/\033\[[0-9;]*m/, "") }

@@ -96,7 +96,7 @@ fn heading(language: &str, options: &Options) -> String {
         Run::Distant => Some(format!("at {} ms", options.round_trip_ms)),
         Run::Control => None,
     }));
-    columns.extend(["needed setting", "added round trips"].map(str::to_owned));
+    columns.extend(["setting if keys merge", "added round trips"].map(str::to_owned));
     format!(
         "\n| {} |\n{}|\n",
         columns.join(" | "),
