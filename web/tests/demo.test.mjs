@@ -99,6 +99,32 @@ test("a lock and lamps are refused in plain words while their site cannot be rea
   await page.context().close();
 });
 
+test("a button sends nothing while it waits, nor for the second half of a double click", async () => {
+  const page = await browser.reader();
+  const slowReply = Promise.withResolvers();
+  /** @type {(string | undefined)[]} */
+  const commands = [];
+  await page.route("**/commands", async (route) => {
+    commands.push(route.request().postData()?.split(" ")[0]);
+    await slowReply.promise;
+    await route.continue();
+  });
+  await page.goto(address);
+
+  const take = page.getByRole("button", { name: "Take the lock in Paris", exact: true });
+  await take.click();
+  await page.locator("button[aria-busy=true]").waitFor();
+  await take.click();
+  slowReply.resolve(undefined);
+
+  const release = page.getByRole("button", { name: "Release the lock in Paris", exact: true });
+  await release.and(page.locator(":not([aria-busy])")).dispatchEvent("click", { detail: 2 });
+  await release.click();
+  await take.waitFor();
+  assert.equal(commands.length, 2, commands.join());
+  await page.context().close();
+});
+
 test("a page that nobody sees receives nothing, and shows the present state later", async () => {
   const [hidden, other] = [await browser.reader(), await browser.reader()];
   await Promise.all([hidden, other].map((page) => page.goto(address)));
