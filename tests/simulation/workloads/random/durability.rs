@@ -145,6 +145,7 @@ impl Cluster {
         let host = machine.host.as_ref().expect("the site runs");
         let frames = host.wal().frames_at_risk(loses_power);
 
+        let mut lost_batches = Vec::new();
         for frame in frames {
             let operations = self.history.operations_of(frame.incarnation);
             for op in operations.filter(|op| op.frame == Some(frame.last)) {
@@ -153,9 +154,16 @@ impl Cluster {
                 } else if loses_power {
                     // `WAIT` does not promise that the other site has synced its copy.
                     op.is_replicated = false;
+                    lost_batches.push(op.batch);
                 }
             }
         }
+
+        // The confirmation of such a copy may still be in flight.
+        self.history.barriers.retain(|open| {
+            !(matches!(open.barrier, Barrier::Replicated { .. })
+                && lost_batches.contains(&open.batch))
+        });
     }
 
     /// After a site has lost its directory: lets the writes be lost that no other running site has, unless `WAIT` has
