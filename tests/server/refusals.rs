@@ -61,6 +61,8 @@ fn a_site_refuses_writes_while_its_directory_is_gone() {
             });
         };
 
+        client.expect(&[("SET k v", "+OK")]);
+
         // A new directory under the same name does not help.
         fs::rename(&data, &moved).unwrap();
         fs::create_dir(&data).unwrap();
@@ -68,6 +70,7 @@ fn a_site_refuses_writes_while_its_directory_is_gone() {
         let reply = client.call("INCR likes");
         assert!(reply.contains("was deleted, moved or replaced"), "{reply}");
 
+        fs::remove_dir_all(&data).unwrap();
         fs::rename(&moved, &data).unwrap();
         until_status("ok");
         client.expect(&[("INCR likes", ":1")]);

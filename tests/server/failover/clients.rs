@@ -154,7 +154,7 @@ fn a_paused_script_causes_no_election() {
     until_status(other, |it| it.home_term == Some(term));
 }
 
-/// Checks that a script which blocks the leader for its whole time limit leaves the term as it is.
+/// Checks that a script which blocks the leader for more than two election timeouts leaves the term as it is.
 pub(super) fn check_long_script(site: &Site) {
     let mut client = site.client();
     assert_eq!(
@@ -165,12 +165,10 @@ pub(super) fn check_long_script(site: &Site) {
     assert_eq!(client.call("SETNX started 1"), ":1");
     let term = term_at(site);
 
-    let reply = client.call("EVAL \"while true do redis.call('bitcount', KEYS[1]) end\" 1 bits");
-    // The limit counts CPU time, so on a busy machine the request can time out first.
-    assert!(
-        reply.contains("runs too long") || reply.starts_with("-TIMEOUT"),
-        "{reply}"
-    );
+    // The script ends by the clock, because the limit on its CPU time can take far longer on a busy machine.
+    let script = "local stop = os.clock() + 2.5 \
+        while os.clock() < stop do redis.call('bitcount', KEYS[1]) end return 1";
+    assert_eq!(client.call(&format!("EVAL \"{script}\" 1 bits")), ":1");
     client.until("SETNX lock 1", |reply| reply.starts_with(':'));
     assert_eq!(term_at(site), term);
 }

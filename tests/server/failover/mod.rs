@@ -346,13 +346,15 @@ fn a_script_that_outlasts_the_election_timeout_causes_no_election() {
         ":10000"
     );
 
+    // The script ends by the clock, because the limit on its CPU time can take far longer on a busy machine.
+    let script = "local stop = os.clock() + 2.5 \
+        while os.clock() < stop do redis.call('SINTERCARD',2,KEYS[1],KEYS[1]) end return 1";
+
     // A busy machine can cause an election too, but not in each attempt.
     wait_for("a script without an election", || {
         let term = term_at(&voters.sites[voters.until_healthy()]);
-        let reply = client
-            .call("EVAL \"while true do redis.call('SINTERCARD',2,KEYS[1],KEYS[1]) end\" 1 large");
-        (reply.contains("runs too long") && term_at(&voters.sites[voters.until_healthy()]) == term)
-            .then_some(())
+        let reply = client.call(&format!("EVAL \"{script}\" 1 large"));
+        (reply == ":1" && term_at(&voters.sites[voters.until_healthy()]) == term).then_some(())
     });
 }
 
