@@ -10,7 +10,7 @@ use crate::protocol::{Args, ErrorReply, Null, OptionParser, Output, Result, repl
 use crate::store::Store;
 use crate::store::class::GENERIC;
 use crate::types::state::recent::RecentDeltas;
-use crate::types::state::{Generations, MeasuredState, encode_for_readers};
+use crate::types::state::{Generations, MeasuredState};
 use writes::{decode_error, join_state};
 
 const REMOVED: ErrorReply = ErrorReply::new(
@@ -127,7 +127,7 @@ fn join_deltas(deltas: &[&[u8]]) -> Option<Vec<u8>> {
     for delta in others {
         all.merge(&AnyState::decode(delta).ok()?);
     }
-    Some(encode_for_readers(all))
+    Some(all.encode())
 }
 
 fn state_at<'a>(store: &'a Store, key: &[u8]) -> Result<Option<&'a AnyState>> {

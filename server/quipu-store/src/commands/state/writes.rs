@@ -10,7 +10,7 @@ use serde_bytes::Bytes;
 
 use crate::protocol::{ErrorReply, Result, STATE_MISMATCH};
 use crate::store::{Portable, Store};
-use crate::types::state::{DUMP_PREFIX, Generations, StateChange, encode_for_readers};
+use crate::types::state::{DUMP_PREFIX, Generations, StateChange};
 use crate::types::{AnyChange, Change};
 
 /// Maximum number of states that are settled at a time.
@@ -36,7 +36,7 @@ pub(super) fn join_state(
             return Ok(false);
         }
         drop_early_events(store, &mut delta)?;
-        let state = encode_for_readers(delta);
+        let state = delta.encode();
         if state.len() > limit {
             return Err(too_large(state.len(), limit));
         }
@@ -53,7 +53,6 @@ pub(super) fn join_state(
         return Ok(false);
     };
     drop_early_events(store, &mut changes)?;
-    changes.drop_deleted_text();
     changes.keep_defaults_of(current.state());
     let encoded = changes.encode();
     if let Some(size) = current.excess(&changes, encoded.len(), limit, store.now()) {
@@ -148,7 +147,7 @@ impl Portable for Generations {
     }
 
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {
-        let state = encode_for_readers(dumped_state(value)?);
+        let state = dumped_state(value)?.encode();
         write(store, key, StateChange::Create(Bytes::new(&state)));
         Some(())
     }

@@ -10,7 +10,6 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_bytes::Bytes;
 
-use super::encode_for_readers;
 use super::estimate::{DeltaSize, EstimateCell, SizeEstimate};
 
 /// Minimum size of the deltas between two compactions, in bytes.
@@ -66,7 +65,7 @@ impl MeasuredState {
         let merged = |first: &Self, second: &Self| {
             let mut state = first.state.clone();
             state.merge(&second.state);
-            encode_for_readers(state)
+            state.encode()
         };
         self.overlaps(other) && merged(self, other) != merged(other, self)
     }
@@ -93,9 +92,8 @@ impl MeasuredState {
         &self.state
     }
 
-    /// Encodes the state without its deleted text.
     pub(crate) fn encode(&self) -> Vec<u8> {
-        encode_for_readers(self.state.clone())
+        self.state.encode()
     }
 
     /// Returns an estimate of the encoded size, in bytes. It errs on the high side.
@@ -128,7 +126,7 @@ impl MeasuredState {
 
         let mut joined = self.state.clone();
         joined.merge(delta);
-        let size = encode_for_readers(joined).len();
+        let size = joined.encode().len();
 
         if size > limit {
             let current = estimate.exact().unwrap_or_else(|| self.encode().len());

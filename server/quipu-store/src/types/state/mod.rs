@@ -23,7 +23,6 @@ use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::OnceLock;
 
-use quipu_crdt::dynamic::AnyState;
 use quipu_rdb::{put_text, type_byte};
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
@@ -349,10 +348,4 @@ impl Container for Generations {
         };
         self.add(snapshot.into_owned().into_iter().map(renamed).collect());
     }
-}
-
-/// Encodes a state or a delta without its deleted text.
-pub(crate) fn encode_for_readers(mut state: AnyState) -> Vec<u8> {
-    state.drop_deleted_text();
-    state.encode()
 }

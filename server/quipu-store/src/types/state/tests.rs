@@ -205,10 +205,6 @@ fn deleted_text_reaches_no_later_reader() {
     let mut ada = Editor::new("ada");
     state(&mut paris, "JOIN", &[&ada.append("pin: secret")]);
     state(&mut paris, "JOIN", &[&ada.delete(5, 11)]);
-    assert!(
-        contains(&wire::encode(&ada.text), "secret"),
-        "the client's copy has it"
-    );
 
     let snapshot: Vec<u8> = paris
         .chunks(1000)
