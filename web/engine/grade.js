@@ -11,6 +11,7 @@
  * @typedef {object} Plan
  * @property {number} [runs] the number of consecutive seeds, from that of the task on
  * @property {number} [firstSeed] a seed that runs before the others, because it has failed last time
+ * @property {boolean} [isParallel] true if the test runs may begin during the search
  * @property {(stage: import("../site/types.d.ts").Stage) => void} [onStage]
  */
 
@@ -50,29 +51,51 @@ export async function grade(call, program, task, plan = {}) {
  * @param {Plan} [plan]
  * @returns {Promise<Grade>}
  */
-export async function decide(call, program, task, { runs = RUNS, firstSeed, onStage = () => {} } = {}) {
+export async function decide(call, program, task, { runs = RUNS, firstSeed, isParallel = false, onStage = () => {} } = {}) {
+  const usual = Array.from({ length: runs }, (_, offset) => (task.options.seed ?? 0) + offset);
+  const seeds = new Set(firstSeed === undefined ? usual : [firstSeed, ...usual]);
+
   onStage("search");
-  /** @type {import("../site/types.d.ts").Searched} */
-  const { coverage, failure, deferred, problem } = await call("search", program, rulesOf(task));
+  /** @type {Promise<import("../site/types.d.ts").Searched>} */
+  const searching = call("search", program, rulesOf(task));
+  const running = isParallel ? runSeeds(call, program, task, seeds) : undefined;
+  // Nobody waits for the runs after a failed or stopped search.
+  running?.catch(() => {});
+
+  const { coverage, failure, deferred, problem } = await searching;
+  if (problem || failure) seeds.clear();
   if (problem) return { verdict: "broken", runs: 0, problem };
   if (failure) return { verdict: "wrong", runs: 0, failure };
 
   onStage("runs");
-  const usual = Array.from({ length: runs }, (_, offset) => (task.options.seed ?? 0) + offset);
-  let done = 0;
-  /** @type {number | undefined} */
-  let lateSeed;
-  for (const seed of new Set(firstSeed === undefined ? usual : [firstSeed, ...usual])) {
-    const run = await call("explore", program, { ...task.options, seed }, 1);
-    done += 1;
-    if (run.problem) return { verdict: "broken", runs: done, seed, problem: run.problem };
-    if (run.failed > run.late) return { verdict: "wrong", runs: done, seed };
-    if (run.late > 0) lateSeed ??= seed;
-  }
+  const tested = await (running ?? runSeeds(call, program, task, seeds));
+  if (tested.verdict === "broken" || tested.verdict === "wrong") return tested;
 
   onStage("scenes");
   const assessment = await call("assess", program, rulesOf(task));
-  if (assessment.unmet.length > 0) return { verdict: "unmet", runs: done, seed: lateSeed, assessment };
-  if (deferred) return { verdict: "wrong", runs: done, failure: deferred, assessment };
-  return { verdict: lateSeed === undefined ? "solved" : "slow", runs: done, seed: lateSeed, assessment, coverage };
+  if (assessment.unmet.length > 0) return { ...tested, verdict: "unmet", assessment };
+  if (deferred) return { verdict: "wrong", runs: tested.runs, failure: deferred, assessment };
+  return { ...tested, assessment, coverage };
+}
+
+/**
+ * Returns the verdict of the test runs alone. Emptying `seeds` ends them.
+ * @param {Call} call
+ * @param {Program} program
+ * @param {Task} task
+ * @param {Set<number>} seeds
+ * @returns {Promise<Grade>}
+ */
+async function runSeeds(call, program, task, seeds) {
+  let runs = 0;
+  /** @type {number | undefined} */
+  let lateSeed;
+  for (const seed of seeds) {
+    const run = await call("explore", program, { ...task.options, seed }, 1);
+    runs += 1;
+    if (run.problem) return { verdict: "broken", runs, seed, problem: run.problem };
+    if (run.failed > run.late) return { verdict: "wrong", runs, seed };
+    if (run.late > 0) lateSeed ??= seed;
+  }
+  return { verdict: lateSeed === undefined ? "solved" : "slow", runs, seed: lateSeed };
 }

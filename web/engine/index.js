@@ -91,9 +91,10 @@ class Engine {
     return this.#pool.run("shrink", program, options);
   }
 
-  /** Decides whether a program solves a task; see `grade.js`. It uses one worker, so that Python starts only once. */
+  /** Decides whether a program solves a task; see `grade.js`. Python uses one worker, so that it starts only once. */
   check(program, task, plan) {
-    return grade((...call) => this.#pool.run(...call), program, task, plan);
+    const isParallel = program.language === "javascript" && this.#pool.size > 1;
+    return grade((...call) => this.#pool.run(...call), program, task, { ...plan, isParallel });
   }
 
   /** Checks the laws and the trials of a task, which help also while runs fail. Returns `{ unmet, table }`. */
