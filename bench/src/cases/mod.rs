@@ -17,7 +17,7 @@ use crate::Error;
 use crate::row::Row;
 
 /// The tables in order, each with its notes.
-pub const GROUPS: [(&str, &str); 17] = [
+pub const GROUPS: [(&str, &str); 16] = [
     (counters::G_COUNTER, counters::NOTES),
     (counters::PN_COUNTER, counters::NOTES_PN),
     (or_set::OR_SET, or_set::NOTES),
