@@ -1,7 +1,7 @@
 //! The removal of deleted text from the log.
 //!
-//! No snapshot has deleted text, but the deltas that inserted it do. So a deletion calls for a compaction. These keep a
-//! distance, or each backspace would write the whole state.
+//! No snapshot has deleted text, but the deltas that inserted it do. So a deletion calls for a compaction. Such compactions
+//! are rate-limited, or each backspace would write the whole state.
 
 use std::time::Duration;
 

@@ -11,7 +11,7 @@ use super::Runner;
 use super::rounds::Reading;
 use crate::history::Phase;
 
-/// A fence that draws one of 50 numbers fails about one official test in 200, and one of these rounds in 25.
+/// A fence that draws one of 50 numbers repeats at one of two idle readers in about one round of 25.
 const ROUNDS: usize = 150;
 
 /// The rounds at each wait end after this many messages. The usual counter with a fence sends fewer.

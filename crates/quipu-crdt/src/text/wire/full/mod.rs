@@ -45,7 +45,7 @@ struct Columns {
     kept: Vec<u8>,
     /// The visible text.
     text: Vec<u8>,
-    /// Only releases up to 0.1.8 wrote deleted text.
+    /// The writer leaves it empty. Stored texts can have it.
     deleted_text: Vec<u8>,
     /// Deletions and runs that wait for missing characters. A text with inconsistent origins has all its changes here.
     pending: Vec<u8>,
