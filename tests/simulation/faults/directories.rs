@@ -79,6 +79,7 @@ impl Cluster {
             self.crash(at, self.profile.elects, Some(downtime));
             self.machines[at].disk = disk;
             self.excuse_lost_directory(at);
+            self.excuse_orphaned_events(at);
         }
     }
 

@@ -86,6 +86,20 @@ impl Cluster {
         self.retries.runs = runs;
     }
 
+    /// Records that a site has lost its directory. The runs that only it had can return with a backup, but their
+    /// increments stay lost if the counter was reset or compacted meanwhile.
+    pub(crate) fn excuse_orphaned_events(&mut self, at: usize) {
+        let name = self.machines[at].name;
+        let mut runs = std::mem::take(&mut self.retries.runs);
+        for run in runs.iter_mut().filter(|run| run.last_change.0.node == name) {
+            let mut others = self.running().into_iter();
+            if !others.any(|other| self.site(other).inspect().knows_change(run.last_change)) {
+                run.is_removed.fill(true);
+            }
+        }
+        self.retries.runs = runs;
+    }
+
     /// Waits until all ids are settled, and checks all counters.
     pub(crate) fn check_retries(&mut self) -> Result<(), String> {
         if !self.retries.is_on {
