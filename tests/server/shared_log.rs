@@ -54,6 +54,41 @@ fn counts_add_up_although_the_log_and_a_site_are_killed() {
 
 #[test]
 #[ignore = "needs nats-server"]
+fn a_site_that_is_cut_off_from_the_log_does_not_report_a_stock_as_sold_out() {
+    let mut nats = Nats::start();
+    let paris = Site::start("paris", &format!("{} --merge tickets", nats.option()));
+    let take_until = |code: &str| {
+        let mut client = paris.client();
+        client.until("QUIPU.STOCK TAKE tickets 1", |reply| {
+            reply.starts_with(code)
+        });
+    };
+    take_until("-SOLDOUT");
+
+    // Another site could now join, and add units.
+    nats.stop();
+    take_until("-UNREACHABLE");
+    nats.restart();
+    take_until("-SOLDOUT");
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+fn a_new_site_accepts_no_writes_if_its_stream_ids_would_be_those_of_a_member() {
+    let nats = Nats::start();
+    let mut first = Site::start("site129", &format!("{} --merge s", nats.option()));
+    first.client().until("INCR s", |reply| reply == ":1");
+    first.stop();
+
+    let second = Site::start("site376", &nats.option());
+    second.client().until("XADD stream * f v", |reply| {
+        assert!(reply.starts_with('-'), "{reply}");
+        reply.starts_with("-MISCONF this site and site129 would generate")
+    });
+}
+
+#[test]
+#[ignore = "needs nats-server"]
 fn a_killed_site_is_linked_again_at_once() {
     let nats = Nats::start();
     let mut sites = ["paris", "tokyo"].map(|name| Site::start(name, &nats.option()));

@@ -296,11 +296,14 @@ pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Optio
 }
 
 /// Returns a stock with the sites that can have units. Those of a strong stock are added only at its home, so no other
-/// site has more than is known.
+/// site has more than is known. Any other stock can have units at a member that has joined through the shared log,
+/// while this site does not follow that.
 fn possible_shares(store: &Store, name: &[u8]) -> Stock {
     let mut stock = stock_of(store, name);
     if store.homes.mode_of(name) == Mode::Strong {
         stock.others.retain(|_, units| *units > 0);
+    } else if !store.directories.is_caught_up() {
+        stock.others.insert("the shared log".to_owned(), 0);
     }
     stock
 }

@@ -5,6 +5,8 @@
 //!
 //! The new site then also knows all sites whose joins that member has recorded earlier. If its name collides with one of
 //! theirs, it never accepts writes.
+//!
+//! A shared log records a join by itself, and shows the new site all earlier ones. Only the name is checked there.
 
 use quipu_crdt::{Lattice, NodeName};
 use quipu_store::Version;
@@ -50,22 +52,20 @@ impl Join {
     /// Decides whether the join is pending, and asks the members to sync it. Call it at each tick, and after each step
     /// while it is pending.
     pub(crate) fn update(&mut self, peers: &mut Peers, syncs: &mut Syncs, cx: &mut Cx<'_>) {
-        if cx.replica.uses_shared_log() || cx.replica.is_witness() {
+        if cx.replica.is_witness() || cx.replica.is_read_replica() {
+            return;
+        }
+        if cx.replica.is_loading() {
+            self.request = None;
+            self.pending = Some(JoinPending::Unrecorded);
             return;
         }
 
         // No member will record an expelled site, which keeps serving its own data.
-        let is_joining = || members::is_joining(cx.store) && !cx.store.is_refused(cx.name());
-        self.pending = if cx.replica.is_loading() {
-            self.request = None;
-            Some(JoinPending::Unrecorded)
-        } else if is_joining() {
-            self.advance(peers, syncs, cx)
-        } else {
-            None
-        };
+        let is_joining = members::is_joining(cx.store) && !cx.store.is_refused(cx.name());
+        self.pending = is_joining.then(|| self.advance(peers, syncs, cx)).flatten();
 
-        if self.pending.is_none() && self.request.take().is_some() {
+        if self.pending.is_none() && (self.request.take().is_some() || is_joining) {
             members::end_join(cx.store, cx.name());
         }
     }
@@ -83,6 +83,14 @@ impl Join {
             return Some(JoinPending::Recent);
         }
 
+        let others = members::others(cx.store);
+        if let Some(other) = members::colliding_with(cx.name(), others.iter().copied()) {
+            return Some(JoinPending::Collides(other));
+        }
+        if cx.replica.uses_shared_log() {
+            return None;
+        }
+
         let request = self.request.get_or_insert_with(|| {
             cx.commit();
             let position = cx.wal.end();
@@ -94,11 +102,6 @@ impl Join {
                 since: cx.now.monotonic,
             }
         });
-
-        let others = members::others(cx.store);
-        if let Some(other) = members::colliding_with(cx.name(), others.iter().copied()) {
-            return Some(JoinPending::Collides(other));
-        }
 
         // A peer's version counts only once all of its changes have arrived here.
         let has_recorded = |name: &NodeName| {

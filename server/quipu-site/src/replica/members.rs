@@ -201,10 +201,10 @@ pub(crate) fn record_replacement(store: &mut Store) {
     }
 }
 
-/// Makes this site a member with this address. A new member is [joining](is_joining), unless a shared log records it.
+/// Makes this site a member with this address. A new member is [joining](is_joining).
 pub(crate) fn set_address(store: &mut Store, address: &str) {
     let me = store.id().node;
-    if is_joining(store) && !address.starts_with(ON_SHARED_LOG) {
+    if is_joining(store) {
         store.write_reserved(&joining_field(me), b"1");
     }
     store.write_reserved(me.as_str().as_bytes(), address.as_bytes());
