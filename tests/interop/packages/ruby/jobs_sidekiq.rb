@@ -15,4 +15,12 @@ return if Sidekiq.server?
 
 role, first, count = ARGV
 exec "sidekiq", "--concurrency=1", "--timeout=1", "--require=#{__FILE__}" if role == "work"
-count.to_i.times { |offset| Note.perform_async(first.to_i + offset) }
+count.to_i.times do |offset|
+  Note.perform_async(first.to_i + offset)
+rescue StandardError => e
+  # While the link to the home is cut, the server refuses the job.
+  raise unless e.message.include?("LOADING ")
+
+  sleep 0.1
+  retry
+end

@@ -13,7 +13,7 @@ use anyhow::{Result, anyhow, bail, ensure};
 
 use crate::clients::options::Options;
 use crate::clients::scripts::{self, Script};
-use crate::clients::sites::Cluster;
+use crate::clients::sites::{Cluster, Site};
 
 /// The number of jobs that each producer adds.
 const JOBS: usize = 40;
@@ -79,7 +79,12 @@ impl<'a> Trial<'a> {
             "faults"
         };
         let data = script.new_directory(run);
-        let cluster = Cluster::start(options, &data, options.round_trip_ms, |_| Ok(()))?;
+        // socket.io does not send an event again that a site without its home has refused.
+        let configure = |home: &Site| match &*script.package {
+            "socketio" if !options.has_failover => home.set_mode("socket.io", "DECISIONS"),
+            _ => Ok(()),
+        };
+        let cluster = Cluster::start(options, &data, options.round_trip_ms, configure)?;
         Ok(Self {
             root,
             script,
@@ -98,7 +103,7 @@ impl<'a> Trial<'a> {
         self.add_jobs(&[0, 1])?;
         self.wait_for_share(0.2)?;
 
-        // Producers that use Lua scripts block until they can reach the home, so they are joined after the partition.
+        // Producers retry until they can reach the home, so they are joined after the partition.
         let producers = self.start_producers(&[0, 1])?;
         self.cluster.partition(Duration::from_secs(3));
         self.join_producers(producers)?;
