@@ -157,7 +157,7 @@ fn feed_wal(bytes: &[u8]) {
     let (frames, valid_len) = records(bytes);
     assert_eq!(
         rest(&bytes[valid_len..]) == Rest::Nothing,
-        valid_len == bytes.len()
+        bytes[valid_len..].iter().all(|byte| *byte == 0)
     );
 
     let contents = split(bytes);

@@ -82,10 +82,15 @@ impl Disk {
         })))
     }
 
+    /// Sets the size in bytes after which the WAL begins a new file.
+    pub(crate) fn set_segment_size(&self, bytes: u64) {
+        self.0.borrow_mut().segment_size = bytes;
+    }
+
     /// Returns an empty directory with the segments and the size that a profile has.
     pub(crate) fn of(profile: &Profile) -> Self {
         let disk = Self::new(0);
-        disk.0.borrow_mut().segment_size = profile.segment;
+        disk.set_segment_size(profile.segment);
         disk.0.borrow_mut().size = profile.disk;
         disk
     }
@@ -333,23 +338,30 @@ impl File for OpenFile {
     }
 
     fn append(&self, bytes: &[u8]) -> io::Result<()> {
+        let end = self.disk.0.borrow().nodes[&self.node].bytes.len();
+        self.write(end as u64, bytes)
+    }
+
+    fn write(&self, at: u64, bytes: &[u8]) -> io::Result<()> {
         let state = &mut *self.disk.0.borrow_mut();
-        let length = bytes
-            .len()
+        let begin = usize::try_from(at).expect("files are small");
+        // Overwriting needs no space.
+        let overwritten = bytes.len().min(state.nodes[&self.node].bytes.len() - begin);
+        let added = (bytes.len() - overwritten)
             .min(state.room)
             .min(state.free().unwrap_or(usize::MAX));
-        state.room -= length;
+        state.room -= added;
+        let length = overwritten + added;
 
         let node = self.node_in(&mut state.nodes);
-        let begin = node.bytes.len();
-        node.bytes.extend_from_slice(&bytes[..length]);
-        let first = begin / SECTOR;
-        let first = if node.dirty.is_empty() {
-            first
+        node.bytes[begin..begin + overwritten].copy_from_slice(&bytes[..overwritten]);
+        node.bytes.extend_from_slice(&bytes[overwritten..length]);
+        let sectors = begin / SECTOR..(begin + length).div_ceil(SECTOR);
+        node.dirty = if node.dirty.is_empty() {
+            sectors
         } else {
-            first.min(node.dirty.start)
+            sectors.start.min(node.dirty.start)..sectors.end.max(node.dirty.end)
         };
-        node.dirty = first..node.bytes.len().div_ceil(SECTOR);
         if length < bytes.len() {
             state.faults += 1;
             return Err(ErrorKind::StorageFull.into());

@@ -97,6 +97,9 @@ impl Storage {
             last_snapshot: found.content.last_snapshot,
             saved_snapshot: None,
         };
+        if durability == Durability::Synced {
+            storage.writer.enable_padding();
+        }
         storage.sync_all();
         storage.read_frames();
         Ok((found.content, storage))

@@ -6,6 +6,7 @@
 
 mod damaged_snapshot;
 mod manifest;
+mod padding;
 mod restore;
 mod split;
 
@@ -98,7 +99,8 @@ impl Process {
             return Err("a frame is missing in the middle of the WAL".to_owned());
         }
         let dir_writer = DataDirWriter::new(disk.clone(), opened.tail.snapshot);
-        let writer = WalWriter::new(disk.clone(), opened.tail);
+        let mut writer = WalWriter::new(disk.clone(), opened.tail);
+        writer.enable_padding();
         Ok(Self {
             store: opened.content.store,
             writer,
@@ -130,6 +132,12 @@ impl Process {
                 &mut Replies::default(),
             );
         }
+        self.log_frames();
+    }
+
+    /// Adds a frame that makes the WAL's file long enough to get padding.
+    fn lengthen_wal(&mut self) {
+        call(&mut self.store, &format!("SET long {}", "x".repeat(8000)));
         self.log_frames();
     }
 
@@ -171,6 +179,11 @@ impl Process {
 fn run(seed: u64) -> Result<usize, String> {
     let mut rng = fastrand::Rng::with_seed(seed);
     let disk = Disk::new(rng.u64(..));
+    let has_long_files = seed.is_multiple_of(3);
+    if has_long_files {
+        disk.set_segment_size(30_000);
+    }
+
     let mut counts = Counts::default();
     let mut incarnation = 1;
     let mut process = Process::start(&disk, incarnation)?;
@@ -184,6 +197,7 @@ fn run(seed: u64) -> Result<usize, String> {
 
     for _ in 0..rng.usize(20..200) {
         match rng.u8(..100) {
+            0..4 if has_long_files => process.lengthen_wal(),
             0..40 => {
                 process.commit(&mut rng);
                 counts

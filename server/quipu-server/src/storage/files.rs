@@ -2,12 +2,14 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use quipu_site::data_dir::{File, Files};
+use rustix::fs::CWD;
 
 use super::reserve::with_reserve;
 
@@ -42,7 +44,7 @@ pub(crate) fn create_data_file(path: &Path) -> io::Result<fs::File> {
     remove_if_present(path)?;
     OpenOptions::new()
         .read(true)
-        .append(true)
+        .write(true)
         .create_new(true)
         .mode(FILE_MODE)
         .open(path)
@@ -59,12 +61,11 @@ impl OpenFile {
     /// Fails if `name` in its directory no longer leads to this file. A start would then not find what is written to it.
     pub(super) fn check_in_place(&self, name: &str) -> io::Result<()> {
         let path = self.1.join(name);
-        let identity = |file: fs::Metadata| (file.dev(), file.ino());
-        let found = match fs::metadata(&path) {
+        let found = match identity_of(CWD, &path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            found => Some(identity(found?)),
+            found => Some(found?),
         };
-        if found == Some(identity(self.0.metadata()?)) {
+        if found == Some(identity_of(self.0.as_fd(), Path::new(""))?) {
             return Ok(());
         }
         Err(io::Error::other(format!(
@@ -72,6 +73,28 @@ impl OpenFile {
             path.display()
         )))
     }
+}
+
+/// Returns the device and the inode at a path, or those of `file` itself if the path is empty.
+///
+/// It does not ask for the times. Linux would then record the exact time of the next write, and the sync of that write
+/// would have to commit the journal.
+#[cfg(target_os = "linux")]
+fn identity_of(file: BorrowedFd<'_>, path: &Path) -> io::Result<impl Eq + use<>> {
+    use rustix::fs::{AtFlags, StatxFlags, statx};
+    let found = statx(file, path, AtFlags::EMPTY_PATH, StatxFlags::INO)?;
+    Ok((found.stx_dev_major, found.stx_dev_minor, found.stx_ino))
+}
+
+/// Returns the device and the inode at a path, or those of `file` itself if the path is empty.
+#[cfg(not(target_os = "linux"))]
+fn identity_of(file: BorrowedFd<'_>, path: &Path) -> io::Result<impl Eq + use<>> {
+    let found = if path.as_os_str().is_empty() {
+        rustix::fs::fstat(file)?
+    } else {
+        rustix::fs::stat(path)?
+    };
+    Ok((found.st_dev, found.st_ino))
 }
 
 impl Files for Directory {
@@ -126,6 +149,10 @@ impl File for OpenFile {
             }
         }
         Ok(())
+    }
+
+    fn write(&self, at: u64, bytes: &[u8]) -> io::Result<()> {
+        with_reserve(&self.1, || self.0.write_all_at(bytes, at))
     }
 
     fn cut(&self, length: u64) -> io::Result<()> {

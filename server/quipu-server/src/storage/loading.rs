@@ -142,6 +142,10 @@ impl File for MeteredFile<'_> {
         self.file.append(bytes)
     }
 
+    fn write(&self, at: u64, bytes: &[u8]) -> io::Result<()> {
+        self.file.write(at, bytes)
+    }
+
     fn cut(&self, length: u64) -> io::Result<()> {
         self.file.cut(length)
     }

@@ -3,8 +3,12 @@
 use std::io;
 
 use super::manifest::file_name;
-use super::verify::{needed_files, site_name, unreadable, verify_records};
-use super::{File, Files, OpenError, READ_SIZE, identity, replace, write_name};
+use super::record::first_record;
+use super::verify::{needed_files, site_name, unreadable, valid_length, verify_records};
+use super::{
+    File, Files, OpenError, READ_SIZE, distance, identity, read_from, read_record, replace,
+    write_name,
+};
 
 /// Maximum number of attempts if a file is missing. The running site may have replaced it during the copy.
 const ATTEMPTS: usize = 10;
@@ -80,18 +84,30 @@ fn copy<F: Files>(
     let mut part = vec![0; 16 * READ_SIZE];
     let snapshot = manifest.snapshot.map(|at| file_name("copy", at));
     let segments = manifest.segments.iter().map(|at| file_name("log", *at));
+    let newest = manifest.segments.last().map(|at| file_name("log", *at));
     // Copy the snapshot first, because it needs the WAL up to the point at which it was finished.
     for name in snapshot.into_iter().chain(segments) {
         let failed = unreadable(&name);
         let source = from.open(&name).map_err(failed)?;
+        let (length, damage) = if newest.as_ref() == Some(&name) {
+            end_of_records(&source).map_err(failed)?
+        } else {
+            (u64::MAX, Vec::new())
+        };
+
         let target = to.create(&name)?;
-        let begin = size;
-        while let read @ 1.. = source.read(size - begin, &mut part).map_err(failed)? {
-            target.append(&part[..read])?;
-            size += read as u64;
-            progress(CopyStep::Copying(size));
+        let mut at = 0;
+        while at < length
+            && let read @ 1.. = source.read(at, &mut part).map_err(failed)?
+        {
+            let end = length.min(at + read as u64);
+            target.append(&part[..distance(at, end)])?;
+            at = end;
+            progress(CopyStep::Copying(size + at));
         }
+        target.append(&damage)?;
         target.sync()?;
+        size += at;
     }
 
     // The manifest gets the exact end of the WAL, so that any later truncation is detected.
@@ -99,7 +115,7 @@ fn copy<F: Files>(
         progress(CopyStep::Verifying(size));
     })?;
     manifest.synced = verified.end;
-    if let Some(base) = manifest.segments.last().filter(|_| verified.is_torn) {
+    if let Some(base) = manifest.segments.last() {
         let newest = to.open(&file_name("log", *base))?;
         newest.cut(verified.end - base)?;
         newest.sync()?;
@@ -120,4 +136,13 @@ fn copy<F: Files>(
     write_name(to, &owner)?;
     manifest.write(to)?;
     Ok(verified.size)
+}
+
+/// Returns the length of the valid records in the newest segment, and the bytes after them unless the site is writing
+/// these. The site overwrites its padding, so a plain copy could have zeros between valid records.
+fn end_of_records(segment: &impl File) -> io::Result<(u64, Vec<u8>)> {
+    let length = valid_length(segment, None, &mut |_| {})?;
+    let rest = read_from(segment, length)?;
+    let has_grown = first_record(&read_record(segment, length)?).is_some();
+    Ok((length, if has_grown { Vec::new() } else { rest }))
 }

@@ -91,6 +91,10 @@ mod tests {
             unreachable!()
         }
 
+        fn write(&self, _: u64, _: &[u8]) -> io::Result<()> {
+            unreachable!()
+        }
+
         fn cut(&self, _: u64) -> io::Result<()> {
             unreachable!()
         }

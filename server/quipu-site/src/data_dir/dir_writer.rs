@@ -80,7 +80,7 @@ impl<F: Files> DataDirWriter<F> {
         let next_sync = (*size + 1).next_multiple_of(SYNC_EVERY);
         *size += record.len() as u64;
 
-        let mut written = append_rope(file, &record, 0);
+        let mut written = append_rope(file, &record);
         if *size >= next_sync {
             written = written.and_then(|()| file.sync());
             // The page cache would otherwise hold a second copy of the data.
@@ -275,6 +275,10 @@ mod tests {
         fn append(&self, bytes: &[u8]) -> io::Result<()> {
             self.dirty.update(|dirty| dirty + bytes.len() as u64);
             Ok(())
+        }
+
+        fn write(&self, _: u64, _: &[u8]) -> io::Result<()> {
+            unreachable!()
         }
 
         fn cut(&self, _: u64) -> io::Result<()> {

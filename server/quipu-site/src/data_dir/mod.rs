@@ -13,6 +13,8 @@
 //! - **A WAL file is valid only up to where the next file begins.** Anything after that is never read.
 //! - **A start also rewrites the records after the last synced position**, because a killed process may have left
 //!   them unsynced. New frames never depend on frames that a power cut could lose.
+//! - **A WAL file can end with zeros,** the *padding*. Overwriting them changes no metadata, so the sync of a small
+//!   write needs no commit of the file system's journal.
 //! - **The manifest, `folder`, lists the files that must exist.** Otherwise a lost file would go unnoticed.
 //!
 //! `open.rs` reads a directory, `writer.rs` writes its WAL, and `dir_writer.rs` its snapshots and its manifest
@@ -103,6 +105,9 @@ pub trait File: Clone {
     /// Appends bytes. After an error, some of them may have been written.
     fn append(&self, bytes: &[u8]) -> io::Result<()>;
 
+    /// Writes bytes at a position of a [created](Files::create) file. After an error, some of them may have been written.
+    fn write(&self, at: u64, bytes: &[u8]) -> io::Result<()>;
+
     /// Truncates the file to this length.
     fn cut(&self, length: u64) -> io::Result<()>;
 
@@ -141,9 +146,9 @@ fn read_from(file: &impl File, at: u64) -> io::Result<Vec<u8>> {
     }
 }
 
-/// Appends the bytes of a rope from an offset on. After an error, some of them may have been written.
-fn append_rope(file: &impl File, rope: &Rope, offset: usize) -> io::Result<()> {
-    rope.pieces(offset).try_for_each(|piece| file.append(piece))
+/// Appends the bytes of a rope. After an error, some of them may have been written.
+fn append_rope(file: &impl File, rope: &Rope) -> io::Result<()> {
+    rope.pieces(0).try_for_each(|piece| file.append(piece))
 }
 
 /// Minimum number of bytes that are read at a time.

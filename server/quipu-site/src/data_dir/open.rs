@@ -6,7 +6,7 @@ use quipu_crdt::ReplicaId;
 use quipu_store::{FrameError, Rope, SharedBytes, Store};
 
 use super::manifest::{Manifest, file_name};
-use super::record::{HEAD, Rest, parse_header, records, rest};
+use super::record::{HEAD, Rest, parse_header, records, rest, without_padding};
 use super::snapshot_end::Progress;
 use super::{File, Files, READ_SIZE, Tail, distance, read_all, read_from, replace};
 use crate::protocol::WalOffset;
@@ -170,10 +170,10 @@ impl Found {
 
         self.tail.synced = synced.max(base);
         // Nothing after an incomplete write is known to have been synced.
-        self.is_torn = !rest.is_empty();
+        let length = without_padding(&rest).len();
+        self.is_torn = length > 0;
         self.has_later_records = super::rest(&rest) == Rest::Corrupt;
         if self.is_torn {
-            let length = rest.len();
             self.notes.push(format!(
                 "removed an incomplete write of {length} bytes from the write-ahead log"
             ));

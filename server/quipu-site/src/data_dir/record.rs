@@ -14,7 +14,7 @@ const LONG_RECORD: usize = 64 << 10;
 /// The kind of bytes that follow the last valid record of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rest {
-    /// Nothing follows.
+    /// Nothing follows, or only padding.
     Nothing,
     /// A write was cut short. Nothing after it was confirmed as durable.
     Incomplete,
@@ -77,11 +77,17 @@ pub fn rest(bytes: &[u8]) -> Rest {
         limit = remaining;
     }
 
-    if bytes.is_empty() {
+    if without_padding(bytes).is_empty() {
         Rest::Nothing
     } else {
         Rest::Incomplete
     }
+}
+
+/// Removes the zeros at the end of some bytes. A record can end with zeros too.
+pub(super) fn without_padding(bytes: &[u8]) -> &[u8] {
+    let last = bytes.iter().rposition(|byte| *byte != 0);
+    &bytes[..last.map_or(0, |last| last + 1)]
 }
 
 /// Returns the content of the record at the beginning of the bytes, if it is valid.
@@ -128,7 +134,7 @@ mod tests {
         assert_eq!(records(&bytes), (vec![], 0));
         assert_eq!(
             (records(&[0; 64]), rest(&[0; 64])),
-            ((vec![], 0), Rest::Incomplete)
+            ((vec![], 0), Rest::Nothing)
         );
     }
 

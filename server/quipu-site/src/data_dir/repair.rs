@@ -23,7 +23,7 @@ use quipu_store::{ChunkKeys, FORMAT, Frame, RESERVED, Receipt, Store, Version, k
 use super::damage::{next_chunk, next_frame, read_around_errors};
 use super::intact_keys::IntactKeys;
 use super::manifest::{Manifest, file_name};
-use super::record::{HEAD, first_record, parse_header};
+use super::record::{HEAD, first_record, parse_header, without_padding};
 use super::snapshot_end::Progress;
 use super::{DataDirWriter, File, Files, OpenError, distance, read_name, write_name};
 use crate::settings::Settings;
@@ -471,13 +471,17 @@ impl<F: Files> Repair<'_, F> {
 
         let mut salvaged = Salvaged::default();
         let mut at = 0;
-        while at < bytes.len() {
+        let end = without_padding(&bytes).len();
+        while at < end {
             if let Some(record) = first_record(&bytes[at..]) {
                 self.report.records += 1;
                 salvaged.records.push((at as u64, record.to_vec()));
                 at += HEAD + record.len();
             } else {
-                let valid = next_frame(&bytes, at);
+                // The last record can end with zeros too.
+                let announced = parse_header(&bytes[at..]).map(|(length, _)| at + HEAD + length);
+                let last = announced.filter(|it| *it <= bytes.len()).unwrap_or(0);
+                let valid = next_frame(&bytes, at).min(end.max(last));
                 if !self.is_covered(base + valid as u64) {
                     let damaged = &bytes[at..valid];
                     let (keys, has_flush) = keys_of(damaged.get(HEAD..).unwrap_or_default());

@@ -4,7 +4,7 @@ use std::io;
 
 use super::manifest::{Manifest, file_name, has_manifest};
 use super::open::read_records;
-use super::record::{HEAD, Rest, parse_header, records, rest};
+use super::record::{HEAD, Rest, parse_header, records, rest, without_padding};
 use super::snapshot_end::Progress;
 use super::{File, Files, OpenError, distance, identity, read_from, read_name, read_record};
 
@@ -102,7 +102,7 @@ pub(super) fn verify_records(
             None => read_from(&file, length).map_err(unreadable(&name))?,
         };
         end = base + length;
-        is_torn = !tail.is_empty();
+        is_torn = !without_padding(&tail).is_empty();
         if end < next.unwrap_or(manifest.synced) || is_damaged(&tail) {
             return Err(OpenError::Corrupt(name, length));
         }
@@ -131,7 +131,7 @@ fn verify_snapshot(
 }
 
 /// Returns the size of the valid records at the beginning of a segment, up to `limit` bytes.
-fn valid_length(
+pub(super) fn valid_length(
     file: &impl File,
     limit: Option<u64>,
     count: &mut impl FnMut(usize),
@@ -151,6 +151,6 @@ fn valid_length(
 
 /// Returns true if the bytes after the last valid record are more than a write that was cut short.
 fn is_damaged(tail: &[u8]) -> bool {
-    let is_whole = |(length, _)| length > 0 && HEAD + length <= tail.len();
+    let is_whole = |(length, _)| length > 0 && HEAD + length <= without_padding(tail).len();
     parse_header(tail).is_some_and(is_whole) || rest(tail) == Rest::Corrupt
 }

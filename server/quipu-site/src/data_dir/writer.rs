@@ -50,6 +50,10 @@ pub struct WalWriter<F: Files> {
     syncing: Option<u64>,
     /// The size in bytes after which a new file begins.
     segment_size: u64,
+    /// True if small writes are followed by padding.
+    is_padded: bool,
+    /// The length of the newest file with its padding, or 0 if it has none.
+    padded_length: u64,
 }
 
 /// A sync that can run while the WAL is written.
@@ -87,7 +91,14 @@ impl<F: Files> WalWriter<F> {
             written,
             is_torn: false,
             syncing: None,
+            is_padded: false,
+            padded_length: 0,
         }
+    }
+
+    /// Lets the WAL's files end with [padding](super#rules). That pays if most writes are synced one by one.
+    pub const fn enable_padding(&mut self) {
+        self.is_padded = true;
     }
 
     /// The files of the directory.
@@ -175,24 +186,50 @@ impl<F: Files> WalWriter<F> {
         };
 
         let end = self.end();
-        if self.written < end {
-            let remove_torn_record = || file.cut(self.written - self.base());
-            if self.is_torn {
-                remove_torn_record()?;
-            }
+        if self.written == end {
+            return Ok(());
+        }
 
-            let from = distance(self.tail.synced, self.written);
-            if let Err(error) = append_rope(file, &self.tail.unsynced, from) {
-                // No sync may save a part of a record. If a power cut lost the rest of its sector, but kept later
-                // records, recovery would take that for corruption.
-                let _ = remove_torn_record();
-                self.is_torn = true;
-                return Err(error);
-            }
-            self.is_torn = false;
-            self.written = end;
+        let length = self.written - self.base();
+        if self.is_torn {
+            file.cut(length)?;
+        }
+
+        let from = distance(self.tail.synced, self.written);
+        let write = |at, piece: &[u8]| file.write(at, piece).map(|()| at + piece.len() as u64);
+        let result = self.tail.unsynced.pieces(from).try_fold(length, write);
+        self.is_torn = result.is_err();
+        if let Err(error) = result {
+            // No sync may save a part of a record. If a power cut lost the rest of its sector, but kept later
+            // records, recovery would take that for corruption.
+            let _ = file.cut(length);
+            self.padded_length = 0;
+            return Err(error);
+        }
+
+        let size = end - std::mem::replace(&mut self.written, end);
+        if self.is_padded && length + size >= self.padded_length {
+            self.pad(size);
         }
         Ok(())
+    }
+
+    /// Extends the newest file with zeros, if they last for many writes of this size.
+    fn pad(&mut self, write_size: u64) {
+        let length = self.written - self.base();
+        let room = self.segment_size.saturating_sub(length);
+        let size = (length / 4).min(MAX_PADDING).min(room);
+        let is_worthwhile = size >= MIN_PADDED_WRITES * write_size.max(F::SECTOR as u64);
+        let Some(file) = self.file.as_ref().filter(|_| is_worthwhile) else {
+            return;
+        };
+
+        // One large write would get a large page in the system's cache, which then counts as dirty as a whole.
+        let end = length + size;
+        let mut pages = (length..end).step_by(PAGE.len());
+        // Without padding, the syncs are only slower.
+        _ = pages.try_for_each(|at| file.write(at, &PAGE[..distance(at, end).min(PAGE.len())]));
+        self.padded_length = end;
     }
 
     /// Begins to sync what was written. Returns `None` if nothing is to be synced, or a sync is running.
@@ -260,7 +297,7 @@ impl<F: Files> WalWriter<F> {
     fn begin_file(&mut self) -> io::Result<()> {
         let file = self.files.create(UNFINISHED)?;
         if !self.tail.unsynced.is_empty() {
-            append_rope(&file, &self.tail.unsynced, 0)?;
+            append_rope(&file, &self.tail.unsynced)?;
             file.sync()?;
         }
 
@@ -279,6 +316,7 @@ impl<F: Files> WalWriter<F> {
         }
 
         self.file = Some(file);
+        self.padded_length = 0;
         self.tail.synced = self.end();
         self.written = self.tail.synced;
         self.tail.unsynced = Rope::default();
@@ -293,6 +331,15 @@ impl<F: Files> WalWriter<F> {
 
 /// The name of a file of the WAL until it is complete.
 const UNFINISHED: &str = "log-unfinished";
+
+/// The maximum size of a file's padding, in bytes. It is also at most a quarter of the records.
+const MAX_PADDING: u64 = 256 << 10;
+
+/// The number of writes for which new padding must have room. Large writes gain less than the zeros cost.
+const MIN_PADDED_WRITES: u64 = 8;
+
+/// One page of padding.
+static PAGE: [u8; 4096] = [0; 4096];
 
 /// Memory for unsynced records that a sync does not free, in bytes. Beginning a new file frees all of it.
 const MIN_CAPACITY: usize = 1 << 20;

@@ -3,8 +3,8 @@
 //! One thread writes the WAL. The compactor writes snapshots and deletes old segments, so that records of the
 //! WAL never wait behind a snapshot. [`quipu_site::data_dir`] has the rules that keep the WAL durable.
 //!
-//! A short write to a file is cheaper than waking a thread. Unless each write is followed by a sync, the main
-//! thread therefore appends to the WAL itself while the WAL thread is idle and no sync is running.
+//! A short write to a file is cheaper than waking a thread. Unless a client waits for its sync, the main thread
+//! therefore writes it itself while the WAL thread is idle and no sync is running.
 
 mod compactor;
 mod gauge;
@@ -198,7 +198,7 @@ impl Disk {
     /// Starts the WAL thread and the compactor. `snapshot` is the WAL position of the newest snapshot. `error` is that
     /// of the writer's first write, if it failed. The WAL thread then retries the write.
     pub(crate) fn start(
-        writer: WalWriter<Directory>,
+        mut writer: WalWriter<Directory>,
         snapshot: Option<u64>,
         config: &Config,
         error: Option<io::Error>,
@@ -208,6 +208,10 @@ impl Disk {
             purge_thread,
             ..
         } = *config;
+        if fsync == Fsync::Always {
+            writer.enable_padding();
+        }
+
         let (jobs, inbox) = channel();
         let (compactor_jobs, compactor_inbox) = channel();
         let directory = writer.files().clone();
@@ -262,8 +266,9 @@ impl Disk {
             .fetch_add(records.len() as u64, Ordering::Relaxed);
 
         // A write would wait for a running sync. The WAL thread also retries an inline write that fails.
-        let is_idle = self.fsync != Fsync::Always && state.busy_count.load(Ordering::Acquire) == 0;
-        let is_written = is_idle
+        let needs_sync = is_urgent && self.fsync == Fsync::Always;
+        let is_written = !needs_sync
+            && state.busy_count.load(Ordering::Acquire) == 0
             && records.len() <= MAX_INLINE_WRITE
             && state.with_writer(|writer| {
                 if !writer.is_quick() {
@@ -519,33 +524,37 @@ impl WalThread {
                 let _ = done.send(());
             }
             self.state.busy_count.fetch_sub(jobs, Ordering::Release);
+            self.publish_progress();
             self.state.gauge.refresh(self.written());
         }
     }
 
-    /// Writes the added records, syncs them if that is due or `is_requested`, and publishes the progress.
+    /// Writes the added records, and syncs them if that is due or `is_requested`.
     fn write_and_sync(&mut self, is_requested: bool) {
+        let is_urgent = std::mem::take(&mut self.is_urgent) && self.fsync == Fsync::Always;
+        let is_awaited = is_requested || is_urgent;
+
         self.end_sync(self.unsynced() >= MAX_UNSYNCED);
         self.prepare_next_file();
         self.retry(|worker| {
-            worker.check_file()?;
+            // A sync checks the file too, but a new file would hide the loss of the old one.
+            if !is_awaited || !lock(&worker.state.writer).is_quick() {
+                worker.check_file()?;
+            }
             worker.state.with_writer(WalWriter::write)
         });
         self.state.publish_segments();
 
         let unsynced = self.unsynced();
         let since = self.last_sync.elapsed();
-        if self.fsync == Fsync::Always && unsynced > 0 && !self.is_urgent {
-            // Wake the main thread: changes of other sites are confirmed to them before they are synced.
-            self.state.progress.send_modify(|_| {});
-        }
-
         // The request is repeated until the host has seen the result of a sync.
         let is_overdue =
             self.state.is_sync_overdue.swap(false, Ordering::Relaxed) && since >= SYNC_INTERVAL;
         match self.fsync {
-            _ if is_requested => self.retry(Self::sync),
-            Fsync::Always if unsynced > 0 && (self.is_urgent || since >= POLL_INTERVAL) => {
+            _ if is_awaited => self.retry(Self::sync),
+            Fsync::Always if unsynced > 0 && since >= POLL_INTERVAL => {
+                // Changes of other sites are confirmed to them before they are synced.
+                self.publish_progress();
                 self.retry(Self::sync);
             }
             Fsync::Everysec if unsynced > 0 && since >= SYNC_INTERVAL => self.sync_in_background(),
@@ -555,10 +564,6 @@ impl WalThread {
                 self.state.with_writer(WalWriter::release_memory);
             }
             _ => {}
-        }
-
-        if self.fsync != Fsync::Always || self.unsynced() == 0 {
-            self.confirm();
         }
     }
 
@@ -596,9 +601,7 @@ impl WalThread {
     }
 
     /// Wakes the main thread if the progress has changed.
-    fn confirm(&mut self) {
-        self.is_urgent = false;
-
+    fn publish_progress(&self) {
         let synced = self.state.synced.load(Ordering::Relaxed);
         let new = DiskProgress {
             written: self.written(),
