@@ -150,8 +150,8 @@ pub use store::races::{
 pub use store::raft_group::{RaftGroupReport, continue_raft_group, elect_home, has_first_voters};
 pub use store::split::SplitKey;
 pub use store::{
-    Answers, ChunkKeys, CommonProgress, Cursor, EventFilter, EvictionOrder, Forced, HomeMap,
-    KeyEvent, KeyEvents, LoadedSnapshot, Lookups, PeerStatus, PendingFrames, Policy,
+    Answers, ChunkKeys, CommonProgress, Cursor, DirtyKeys, EventFilter, EvictionOrder, Forced,
+    HomeMap, KeyEvent, KeyEvents, LoadedSnapshot, Lookups, PeerStatus, PendingFrames, Policy,
     RETURN_WINDOW_MS, ReadTracker, Receipt, RecentFrames, SLEW_INTERVAL, SiteNames, Stale,
     StaleKey, Standing, Store, TooManyStarts, Ttl, UnknownPolicy, UnseenWrites, Watches,
     fold_edits, mark_string_conflicting, raise_expired, rewrite_string,

@@ -256,8 +256,12 @@ impl Cluster {
         let command = CommandSpec::find(&args).expect("the command exists");
 
         let mut dependency = Dependency::default();
-        self.host(at)
-            .record_read(&mut dependency, command, &args[1..]);
+        self.host(at).record_read(
+            &mut dependency,
+            quipu_store::Database::STORED,
+            command,
+            &args[1..],
+        );
         self.reply(at, dependency, receive);
     }
 

@@ -184,6 +184,7 @@ impl<D: Disk, C> Host<D, C> {
         let end = self.wal.end();
         self.last_commit = cx.now.monotonic;
         self.site.commit(&mut self.wal, cx.now);
+        self.site.store.dirty.on_commit(self.wal.end().0);
         if self.site.needs_poll() {
             self.run_step(Input::Poll, cx);
         }

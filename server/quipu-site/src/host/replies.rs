@@ -1,12 +1,13 @@
 //! The rule of acknowledgement: a reply is held until the changes that it depends on are durable.
 //!
 //! A reply always waits for its client's own changes. It also waits for those of other clients if it must not show
-//! anything that a crash can undo. A reply that shows no keys, such as that of `PING`, waits for nothing.
+//! anything that a crash can undo. A reply that shows no keys, such as that of `PING`, waits for nothing. Neither does a
+//! plain read of keys that are not [dirty](quipu_store::DirtyKeys).
 //!
 //! No crash undoes a committed entry of an elected home, so a reply about strong keys does not wait for this site's copy.
 //! Other keys are read locally, and a restarted site would miss the entry until it has caught up.
 
-use quipu_store::{CommandSpec, Mode};
+use quipu_store::{CommandSpec, Database, Mode, flag};
 
 use super::{Action, Disk, Durability, Host};
 use crate::home::routing::has_only_strong_keys;
@@ -117,13 +118,25 @@ impl<D: Disk, C> Host<D, C> {
     ///
     /// The read of a strong key is linearizable, so a kill must not undo what it has shown.
     #[inline]
-    pub fn record_read(&self, dependency: &mut Dependency, command: &CommandSpec, args: &[&[u8]]) {
-        dependency.record_access();
-        let is_strong = |key: &[u8]| self.site.home_map().mode_of(key) == Mode::Strong;
-        dependency.is_linearizable |= match command.only_key(args) {
-            Some(key) => is_strong(key),
-            None => command.keys_in(args).any(|at| is_strong(args[at])),
+    pub fn record_read(
+        &self,
+        dependency: &mut Dependency,
+        database: Database,
+        command: &CommandSpec,
+        args: &[&[u8]],
+    ) {
+        let has_key = |test: &dyn Fn(&[u8]) -> bool| match command.only_key(args) {
+            Some(key) => test(key),
+            None => command.keys_in(args).any(|at| test(args[at])),
         };
+        let is_dirty = |key: &[u8]| self.site.store.dirty.may_contain(&database.name_of(key));
+        if command.has(flag::PLAIN_READ) && !has_key(&is_dirty) {
+            return;
+        }
+
+        dependency.record_access();
+        dependency.is_linearizable |=
+            has_key(&|key| self.site.home_map().mode_of(key) == Mode::Strong);
     }
 
     /// Returns true if a client's replies must be [held](Self::hold).
@@ -190,9 +203,6 @@ impl<D: Disk, C> Host<D, C> {
     /// Releases the messages and the held replies whose changes are durable.
     pub(super) fn release_replies(&mut self) {
         self.release_publications();
-        if self.held.is_empty() {
-            return;
-        }
 
         let mut durable = self.wal.durable();
         // Reads go on while the WAL is stuck, so they cannot wait for the writes of others.
@@ -208,6 +218,7 @@ impl<D: Disk, C> Host<D, C> {
             durable = durable.min(confirmed.unwrap_or(WalOffset::ZERO));
         }
 
+        self.site.store.dirty.on_durable(durable.0);
         let due = self
             .held
             .extract_if(.., |held| held.is_due(durable, is_stuck));

@@ -205,6 +205,58 @@ fn the_position_of_a_write_lies_after_the_frames_that_were_sealed_before_it() {
     assert!(set(&mut host, 1).wrote() > first + 1000);
 }
 
+/// Returns true if the reply to a read would be held.
+fn must_wait(host: &TestHost, line: &str) -> bool {
+    let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+    let command = CommandSpec::find(&args).unwrap();
+    let mut dependency = Dependency::default();
+    host.record_read(&mut dependency, Database::STORED, command, &args[1..]);
+    host.must_hold(dependency)
+}
+
+#[test]
+fn a_read_waits_only_for_the_syncs_of_its_own_keys() {
+    let mut host = host();
+    host.wal.syncs_always = true;
+    host.site.store.set_mode(b"", Some(Mode::Strong));
+    let sync = |host: &mut TestHost| {
+        host.wal.sync_blocking();
+        host.on_disk_progress(IDLE);
+    };
+    let commit = |host: &mut TestHost, line| {
+        call(&mut host.site.store, Database::STORED, line);
+        host.commit(IDLE);
+    };
+    let waits =
+        |host: &TestHost| ["GET a", "GET b", "MGET a c", "GET c"].map(|it| must_wait(host, it));
+    for _ in 0..2 {
+        host.commit(IDLE);
+        sync(&mut host);
+    }
+
+    for write in [
+        "SET a 1",
+        "INCR a",
+        "INCR a",
+        "APPEND a 0",
+        "EXPIRE a 9",
+        "DEL a",
+    ] {
+        commit(&mut host, write);
+        assert_eq!(waits(&host), [true, false, true, false], "{write}");
+        sync(&mut host);
+    }
+
+    // The sync of the first write does not cover the second.
+    commit(&mut host, "SET a 1");
+    host.wal.sync_blocking();
+    commit(&mut host, "SET b 1");
+    assert_eq!(waits(&host), [false, true, false, false]);
+
+    commit(&mut host, "FLUSHALL");
+    assert_eq!(waits(&host), [true; 4]);
+}
+
 #[test]
 fn only_linearizable_reads_wait_for_the_writes_of_others() {
     let mut host = host();
@@ -214,19 +266,13 @@ fn only_linearizable_reads_wait_for_the_writes_of_others() {
         "QUIPU.CONSISTENCY lock: STRONG",
     );
     set(&mut host, 1);
+    call(&mut host.site.store, Database::STORED, "SET lock:1 ada");
 
-    let must_wait = |line: &str| {
-        let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-        let mut dependency = Dependency::default();
-        host.record_read(
-            &mut dependency,
-            CommandSpec::find(&args).unwrap(),
-            &args[1..],
-        );
-        host.must_hold(dependency)
-    };
     let lines = ["GET key", "MGET a b", "GET lock:1", "MGET a lock:1"];
-    assert_eq!(lines.map(must_wait), [false, false, true, true]);
+    assert_eq!(
+        lines.map(|line| must_wait(&host, line)),
+        [false, false, true, true]
+    );
 
     let mut dependency = Dependency::default();
     dependency.record_script();

@@ -19,6 +19,7 @@
 //! The components:
 //!
 //! - `pending_frames.rs`: frames for the host. `flush.rs`: frames that a `FLUSHALL` of another site may need.
+//! - `dirty.rs`: the keys whose changes may not be durable.
 //! - `sums.rs`: increments that a removal or a fold names. `missing.rs`: patched strings without a value.
 //! - `tombstones.rs`: removed increments that a merge of snapshots must not bring back.
 //! - `expired_sums.rs`: expired increments that a late one must not bring back.
@@ -40,6 +41,7 @@
 mod answers;
 pub(crate) mod batch_errors;
 mod chunk;
+mod dirty;
 mod edits;
 pub(crate) mod elected_share;
 pub(crate) mod elections;
@@ -100,6 +102,7 @@ use crate::types::stream::STREAM_NODE;
 use crate::types::{Fields, Generations, Kind, List, Members, SortedSet, Stream, Typed, Visible};
 pub use answers::Answers;
 pub use chunk::ChunkKeys;
+pub use dirty::DirtyKeys;
 pub use edits::{CommonProgress, fold_edits, mark_string_conflicting, rewrite_string};
 pub(crate) use events::class;
 pub use events::{EventFilter, KeyEvent, KeyEvents, raise_expired};
@@ -175,6 +178,8 @@ pub struct Store {
     pub pending_frames: PendingFrames,
     /// The frames that must be applied again after a concurrent `FLUSHALL` of another site.
     pub recent: RecentFrames,
+    /// The keys whose changes may not be durable.
+    pub dirty: DirtyKeys,
     /// The keys that clients watch or wait for.
     pub watches: Watches,
     /// The keys that clients cache.
@@ -284,6 +289,7 @@ impl Store {
             keys: Keyspace::of_store(me, seed, 0),
             pending_frames: PendingFrames::default(),
             recent: RecentFrames::default(),
+            dirty: DirtyKeys::default(),
             eviction: EvictionPool::default(),
             watches: Watches::default(),
             tracking: ReadTracker::default(),
@@ -354,6 +360,7 @@ impl Store {
         self.loaded_format = self.loaded_format.max(old.loaded_format);
         self.record_time();
 
+        self.dirty = DirtyKeys::default();
         self.watches = std::mem::take(&mut old.watches);
         self.watches.on_all_replaced();
         self.tracking = std::mem::take(&mut old.tracking);

@@ -242,6 +242,7 @@ impl Store {
     /// Lets a draft and a running save react to a change of a key. Call it before the key changes.
     #[inline]
     pub(super) fn before_change(&mut self, key: &[u8]) {
+        self.dirty.insert(key);
         self.draft_sync.on_change(key);
         if let Some(save) = &mut self.save {
             save.before_change(key, &self.keys, &self.history);
@@ -288,6 +289,7 @@ impl Store {
             moved.is_some_and(|moved| *moved != *name && (has(name) || has(&moved)))
         });
         self.watches.on_swap();
+        self.dirty.insert_all();
         self.tracking.on_all_changed();
     }
 }
@@ -821,6 +823,7 @@ impl Store {
     /// replay's records are dropped.
     pub(super) fn on_flush(&mut self) {
         self.flushes += 1;
+        self.dirty.insert_all();
         self.draft_sync.interrupt();
         self.replay.forget_all();
     }

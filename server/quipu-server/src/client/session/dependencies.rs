@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use quipu_site::{Dependency, Task, WalOffset};
-use quipu_store::{CommandSpec, flag};
+use quipu_store::{CommandSpec, Database, flag};
 
 use crate::registry::Outgoing;
 use crate::server::Shards;
@@ -104,11 +104,17 @@ impl Dependencies {
 
     /// Records that a command has only read from the shard.
     #[inline]
-    pub(super) fn record_read(&mut self, shard: &Shard, command: &CommandSpec, args: &[&[u8]]) {
+    pub(super) fn record_read(
+        &mut self,
+        shard: &Shard,
+        database: Database,
+        command: &CommandSpec,
+        args: &[&[u8]],
+    ) {
         self.record_use(shard.range());
         shard
             .host
-            .record_read(&mut self.latest.dependency, command, args);
+            .record_read(&mut self.latest.dependency, database, command, args);
     }
 
     /// Records that a script has ended in the shard.

@@ -223,7 +223,9 @@ impl Session {
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     pub(in crate::client) fn route(&mut self, server: &mut Server, call: Routed<'_>) -> Result<()> {
-        if self.destination.is_none() {
+        // A plain read in one shard is recorded with its keys.
+        let has_own_record = call.command.has(flag::PLAIN_READ) && !server.shards.has_several();
+        if self.destination.is_none() && !has_own_record {
             self.dependencies.record_command(call.command);
         }
         let is_done = server.shards.has_several() && fan_out::run(server, self, call)?;
@@ -319,7 +321,8 @@ impl Session {
         if command.writes {
             self.finish_write(shard, global);
         } else {
-            self.dependencies.record_read(shard, command, &args[1..]);
+            self.dependencies
+                .record_read(shard, database, command, &args[1..]);
         }
         Ok(())
     }
