@@ -5,7 +5,6 @@
 
 use std::io;
 use std::rc::Rc;
-use std::time::Duration;
 
 use quipu_crdt::NodeName;
 use quipu_site::{Audience, Backlog, Class, Message, Publication, Reason};
@@ -22,8 +21,8 @@ use crate::pubsub::channels::Channels;
 use crate::pubsub::congestion::{BUSY, FULL, MAX_QUEUE, Pressure};
 use crate::pubsub::missed::{Missed, is_published};
 
-/// The longest time between two heartbeats.
-pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
+/// The time after which a heartbeat is due, in milliseconds. It is a little less than a tick, which sends it.
+const HEARTBEAT_INTERVAL: u64 = 90;
 
 /// The time after which an acknowledgement is sent without other messages, in milliseconds.
 const ACK_INTERVAL: u64 = 90;
@@ -250,9 +249,10 @@ impl Link {
             .map_or(Ok(()), |reason| Err(link_error(reason)))
     }
 
-    /// Closes the link if too many small messages are queued, and applies the timeouts. Returns true if the link has
-    /// just *stalled*: nothing was acknowledged for `STALL_TIMEOUT`.
+    /// Wakes the writer, closes the link if too many small messages are queued, and applies the timeouts. Returns true if
+    /// the link has just *stalled*: nothing was acknowledged for `STALL_TIMEOUT`.
     pub(super) fn tick(&mut self, now: u64) -> bool {
+        self.wake.notify_one();
         if self.queues.small_memory() > MAX_SMALL {
             self.fail("the site does not read its messages");
         }
@@ -367,7 +367,7 @@ impl Link {
     /// Returns true if a regular heartbeat is due. Regular heartbeats bypass the window, but a full window allows no
     /// additional heartbeats.
     pub(crate) fn needs_heartbeat(&self, now: u64) -> bool {
-        Duration::from_millis(now - self.offered) >= HEARTBEAT_INTERVAL
+        now - self.offered >= HEARTBEAT_INTERVAL
     }
 
     /// Records that this site is being asked for messages to send. Returns the classes that have no room for new ones.

@@ -25,7 +25,7 @@ use super::tunnel;
 use crate::clock::{self, instant};
 use crate::config::network::SharedLog;
 use crate::error::StartError;
-use crate::link::state::{HEARTBEAT_INTERVAL, Link};
+use crate::link::state::Link;
 use crate::logging::Logger;
 use crate::net::auth::{self, Greeting, Proof};
 use crate::net::framing::{SILENCE_TIMEOUT, frame, link_error, receive, send, with_timeout};
@@ -340,7 +340,7 @@ async fn run(
     let mut linked = shard.get()?.host.site_mut().link(theirs);
     if linked.is_err() && transport.is_tunnel() {
         // A stale link from a killed process ends when the next heartbeat on it fails.
-        sleep(3 * HEARTBEAT_INTERVAL).await;
+        sleep(3 * crate::tasks::TICK).await;
         linked = shard.get()?.host.site_mut().link(theirs);
     }
 

@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::clock::{instant, monotonic};
 use crate::link::keepalive::SharedWriter;
-use crate::link::state::{AfterBatch, BATCH, HEARTBEAT_INTERVAL, Link, Received, SiteStatus};
+use crate::link::state::{AfterBatch, BATCH, Link, Received, SiteStatus};
 use crate::net::framing::receive_bytes;
 use crate::server::ShardHandle;
 use crate::shard::{Global, Shard};
@@ -94,17 +94,17 @@ pub(crate) async fn write_all(
         writer.end_batch(keepalive);
 
         if next != AfterBatch::Continue {
+            // Each tick wakes the link for its heartbeat.
             tokio::select! {
-                _ = timeout(HEARTBEAT_INTERVAL, wake.notified()) => {}
+                () = wake.notified() => {}
                 _ = progress.changed(), if next == AfterBatch::AwaitProgress => {}
             }
         }
         if is_small {
-            let _ = timeout(
-                MIN_INTERVAL.saturating_sub(begin.elapsed()),
-                urgent.notified(),
-            )
-            .await;
+            // Even a timer of no length takes a millisecond.
+            if let Some(pause) = MIN_INTERVAL.checked_sub(begin.elapsed()) {
+                let _ = timeout(pause, urgent.notified()).await;
+            }
         } else {
             // The socket may accept one batch after the other, and clients must get their turn.
             yield_now().await;
