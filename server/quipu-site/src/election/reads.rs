@@ -9,6 +9,7 @@
 //! - its reply could differ at the leader: see [`strong_reads`];
 //! - its connection has another request in the log, which keeps the order of a pipeline.
 
+use quipu_store::host_commands::PING;
 use quipu_store::{CommandSpec, ELECTED, flag, strong_reads};
 
 use super::host::Environment;
@@ -22,13 +23,16 @@ use crate::replication::Peers;
 /// The size of the replies in one step at which further reads are released, in bytes. The log has flow control.
 const MAX_REPLIES: usize = 16 << 20;
 
-/// Returns true if a task consists of plain reads, and is no transaction.
+/// Returns true if a task consists of plain reads or is a barrier, and is no transaction.
 pub(crate) fn only_reads(task: &Task) -> bool {
-    task.watched.is_none()
-        && task
-            .commands
-            .iter()
-            .all(|args| CommandSpec::find(args).is_some_and(|it| it.has(flag::PLAIN_READ)))
+    let is_read =
+        |args: &Vec<_>| CommandSpec::find(args).is_some_and(|it| it.has(flag::PLAIN_READ));
+    task.watched.is_none() && (is_barrier(task) || task.commands.iter().all(is_read))
+}
+
+/// Returns true for the round trip before a `WATCH`, after which the site must have every committed entry.
+fn is_barrier(task: &Task) -> bool {
+    matches!(&task.commands[..], [args] if PING.is_called_by(&arg_slices(args)))
 }
 
 /// Begins a round for the new held requests, and answers or releases those whose round has ended. Returns true if it has
@@ -74,5 +78,6 @@ fn runs_here(task: &Task, cx: &Cx<'_>) -> bool {
     };
 
     // One of these entries may have moved the home.
-    home_of(task, cx.store, cx.replica) == Some(ELECTED) && task.commands.iter().all(has_same_reply)
+    home_of(task, cx.store, cx.replica) == Some(ELECTED)
+        && (is_barrier(task) || task.commands.iter().all(has_same_reply))
 }

@@ -50,6 +50,20 @@ fn reads_at_any_site_write_nothing() {
 }
 
 #[test]
+fn the_barrier_of_a_watch_needs_a_majority_but_no_entry() {
+    let mut cluster = Cluster::of_three().with_strong_keys();
+    cluster.run(500);
+    let before = cluster.log_end();
+    assert!(cluster.decide(1, "PING").is_some());
+    assert_eq!(cluster.log_end(), before);
+
+    cluster.isolated.push(1);
+    let barrier = cluster.ask(1, task("PING"));
+    cluster.run(500);
+    assert_eq!(cluster.reply(barrier), None);
+}
+
+#[test]
 fn a_witness_completes_the_round_of_a_lone_site() {
     let mut cluster = Cluster::new(&[Role::Voter, Role::Voter, Role::Witness]).with_strong_keys();
     cluster.isolated.push(1);
