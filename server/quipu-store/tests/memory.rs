@@ -600,3 +600,48 @@ fn a_draft_copies_only_the_touched_blocks_of_a_large_key_and_drops_them_when_idl
         );
     }
 }
+
+#[test]
+#[ignore = "slow: large data"]
+fn a_field_with_a_ttl_in_a_large_hash_takes_at_most_twice_the_memory_of_redis() {
+    const FIELDS: usize = 30_000;
+    let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut store = empty_store();
+    let before = ALLOCATOR.allocated();
+    run_numbered(&mut store, "HSETEX h EX 1000 FIELDS 1 f# v#", 0..FIELDS);
+
+    let size = (ALLOCATOR.allocated() - before) / FIELDS;
+    assert!(size <= 2 * 68, "{size} bytes");
+}
+
+#[test]
+#[ignore = "slow: large data"]
+fn a_drained_collection_frees_its_memory() {
+    const ENTRIES: usize = 30_000;
+    let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+    for (add, remove) in [
+        ("HSET k f# 1", "HDEL k f#"),
+        ("HINCRBY k f# 1", "HDEL k f#"),
+        ("SADD k m#", "SREM k m#"),
+        ("ZADD k # m#", "ZPOPMIN k"),
+    ] {
+        let mut store = empty_store();
+        let before = ALLOCATOR.allocated();
+        run_numbered(&mut store, add, 0..ENTRIES);
+        let full = ALLOCATOR.allocated() - before;
+
+        run_numbered(&mut store, remove, 50..ENTRIES);
+        let drained = ALLOCATOR.allocated().saturating_sub(before);
+        assert!(drained < full / 10, "{remove}: {drained} of {full} bytes");
+    }
+}
+
+/// Runs a command for each number, which replaces `#`.
+fn run_numbered(store: &mut Store, command: &str, numbers: std::ops::Range<usize>) {
+    for number in numbers {
+        let command = command.replace('#', &number.to_string());
+        let args: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
+        execute(store, Database::STORED, &args, &mut Replies::default());
+        store.take_frames().for_each(drop);
+    }
+}

@@ -177,7 +177,7 @@ pub(crate) fn write_pubsub_reply(
         Some(PubsubQuery::Patterns) => {
             let includes = |pattern: &[u8]| is_strong(b"") || is_strong(literal_prefix(pattern));
             write_count(
-                audience.topics(TopicKind::Pattern, &includes).len() as u64,
+                audience.count_topics(TopicKind::Pattern, &includes) as u64,
                 out,
             );
         }

@@ -199,6 +199,15 @@ impl Audience {
         self.here.names(kind).chain(remote).collect()
     }
 
+    /// Returns the number of those [topics](Self::topics), without a look at each local one.
+    pub(crate) fn count_topics(&self, kind: TopicKind, includes: &dyn Fn(&[u8]) -> bool) -> usize {
+        let remote = self.linked().flat_map(|counts| counts.names(kind));
+        let others: BTreeSet<_> = remote
+            .filter(|name| includes(name) && self.here.count(kind, name) == 0)
+            .collect();
+        self.here.0[kind as usize].len() + others.len()
+    }
+
     fn linked(&self) -> impl Iterator<Item = &SubscriberCounts> {
         self.sites
             .values()

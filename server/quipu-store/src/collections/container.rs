@@ -61,6 +61,9 @@ pub(crate) trait Container {
     /// during a snapshot.
     fn compact(&mut self) {}
 
+    /// Moves the entries of a table that is [sparse](super::EntryTable::is_sparse) into new cells, and frees the old ones.
+    fn rebuild(&mut self, _seed: u64) {}
+
     /// Makes the entries copy-on-write, so that the following clones are cheap.
     fn share(&mut self) {}
 

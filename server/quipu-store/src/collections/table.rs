@@ -29,6 +29,14 @@ const TRIES: usize = 4;
 /// copies one such allocation.
 const SMALL_BLOCK: usize = 512;
 
+/// A table is sparse if it has this many cells for each entry. Rebuilding it then costs a removal an eighth of an
+/// insertion.
+const SPARSE_RATIO: usize = 8;
+
+/// The numbers of entries for which a rebuild saves memory, and does not delay clients for long.
+const MIN_SPARSE_CELLS: usize = 64;
+const MAX_SPARSE_ENTRIES: usize = 100_000;
+
 /// A map from byte strings (*names*) to values. Each entry has a cell number that never changes.
 pub(crate) type Table<V> = CollectionTable<(Name, V)>;
 
@@ -113,6 +121,12 @@ impl<E: TableEntry, const BLOCK: usize> EntryTable<E, BLOCK> {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    /// Returns true if most cells are free, so that the collection should move its entries to a new table.
+    pub(crate) fn is_sparse(&self) -> bool {
+        self.end() > MIN_SPARSE_CELLS.max(SPARSE_RATIO * self.len())
+            && self.len() <= MAX_SPARSE_ENTRIES
     }
 
     /// Returns the memory of the allocated cells that have no entry, in bytes.

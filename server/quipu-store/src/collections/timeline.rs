@@ -17,7 +17,7 @@ const MAX_LEAF: usize = 64;
 const GROWTH: usize = 8;
 
 /// An ordered set of times with their cells.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Timeline {
     /// The sorted suffixes of each leaf, under an inclusive upper bound that has their prefix. No leaf is empty.
     leaves: BTreeMap<TimelineKey, Vec<u64>>,
@@ -111,9 +111,17 @@ impl Timeline {
 
     /// Returns the entries after `position`, in order.
     pub(crate) fn after(&self, position: TimedCell) -> impl Iterator<Item = TimedCell> + '_ {
-        let key = TimelineKey::new(position);
+        self.starting_at(TimelineKey(TimelineKey::new(position).0 + 1))
+    }
+
+    /// Returns the entries from `position` on, in order.
+    pub(crate) fn from(&self, position: TimedCell) -> impl Iterator<Item = TimedCell> + '_ {
+        self.starting_at(TimelineKey::new(position))
+    }
+
+    fn starting_at(&self, key: TimelineKey) -> impl Iterator<Item = TimedCell> + '_ {
         self.leaves.range(key..).flat_map(move |(bound, leaf)| {
-            let skipped = leaf.partition_point(|suffix| bound.with_suffix(*suffix) <= key);
+            let skipped = leaf.partition_point(|suffix| bound.with_suffix(*suffix) < key);
             let later = leaf[skipped..].iter();
             later.map(|suffix| bound.with_suffix(*suffix).entry())
         })

@@ -188,22 +188,26 @@ pub(crate) fn union<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<Cow<'a, 
 }
 
 pub(crate) fn intersection<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<Cow<'a, [u8]>>> {
-    Ok(distinct(common_members(store, keys)?.collect()))
+    let sets = sets_by_size(store, keys)?;
+    let members = sets.iter().take(1).flat_map(|set| set.names());
+    Ok(distinct(
+        members.filter(|it| is_in_all(&sets[1..], it)).collect(),
+    ))
 }
 
-/// Returns the members that all sets have, lazily: each is looked up when the iterator reaches it.
-fn common_members<'a>(
-    store: &'a Store,
-    keys: &[&[u8]],
-) -> Result<impl Iterator<Item = Cow<'a, [u8]>> + use<'a>> {
+/// Returns the sets under some keys, the smallest first. Returns none if a key is missing.
+fn sets_by_size<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a Members>> {
     let sets = keys
         .iter()
         .map(|key| store.part::<Members>(key))
         .collect::<Result<Vec<_>, _>>()?;
-    let sets: Vec<_> = sets.into_iter().collect::<Option<_>>().unwrap_or_default();
-    let smallest = sets.iter().copied().min_by_key(|set| set.len());
-    let members = smallest.into_iter().flat_map(Members::names);
-    Ok(members.filter(move |member| sets.iter().all(|set| set.contains(member))))
+    let mut sets: Vec<_> = sets.into_iter().collect::<Option<_>>().unwrap_or_default();
+    sets.sort_by_cached_key(|set| set.len());
+    Ok(sets)
+}
+
+fn is_in_all(sets: &[&Members], member: &[u8]) -> bool {
+    sets.iter().all(|set| set.contains(member))
 }
 
 pub(crate) fn difference<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<Cow<'a, [u8]>>> {
@@ -265,12 +269,11 @@ pub(crate) fn sintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output
         [arg, limit] if is(arg, "limit") => at_least(0, limit, "ERR LIMIT can't be negative")?,
         _ => return Err(ErrorReply::SYNTAX),
     };
-    reply(
-        out,
-        common_members(store, keys)?
-            .take(zero_as_unlimited(limit))
-            .count(),
-    )
+
+    let sets = sets_by_size(store, keys)?;
+    let members = sets.iter().take(1).flat_map(|set| set.spread_names());
+    let common = members.filter(|member| is_in_all(&sets[1..], member));
+    reply(out, common.take(zero_as_unlimited(limit)).count())
 }
 
 /// Adds members, and returns true if any of them is new. Adding an existing member again protects it from

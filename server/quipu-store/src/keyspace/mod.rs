@@ -10,7 +10,7 @@
 //! - `contested.rs`: the ids of transactions that several sites have run.
 //! - `compact/`: the fast paths of compact keys. `increments.rs`: those of counters, and pending increments.
 //! - `edited.rs`: the strings with logged edits. `hlls.rs`: the HLLs that need a fold.
-//! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: keys that a snapshot must copy again.
+//! - `uses.rs`: the last use of each key, for eviction. `moves.rs`: rebuilding tables, and copying their keys again.
 //! - `invariants.rs`: the check of the counts and indexes.
 
 mod compact;
@@ -415,7 +415,10 @@ impl Keyspace {
         {
             self.apply_to_object(cell, change, author, history, find_writes);
         }
-        self.shrink_window(cell, change);
+        if !change.can_add_value() {
+            self.shrink_window(cell, change);
+            self.rebuild_if_sparse(cell);
+        }
     }
 
     /// Applies any change to any content.

@@ -5,6 +5,40 @@
 
 use std::collections::BTreeMap;
 
+use super::Keyspace;
+use crate::collections::EntryTable;
+use crate::types::{Fields, Kind, Members, SortedSet};
+
+impl Keyspace {
+    /// Frees the memory of a hash, a set or a sorted set that has lost most of its entries.
+    #[inline]
+    pub(super) fn rebuild_if_sparse(&mut self, cell: u32) {
+        let Some(content) = self.content_at(cell) else {
+            return;
+        };
+        let kind = if (content.part().and_then(Fields::table)).is_some_and(EntryTable::is_sparse) {
+            Kind::Hash
+        } else if (content.part().and_then(Members::table)).is_some_and(EntryTable::is_sparse) {
+            Kind::Set
+        } else if (content.part().and_then(SortedSet::table)).is_some_and(EntryTable::is_sparse) {
+            Kind::SortedSet
+        } else {
+            return;
+        };
+        // Expired entries are purged cell by cell.
+        if content.last_passed_expiry(self.now) > 0 {
+            return;
+        }
+
+        let seed = self.next_seed();
+        self.change_object(cell, &mut |object| {
+            let parts = object.parts.iter_mut().filter(|part| part.kind() == kind);
+            parts.for_each(|part| part.rebuild(seed));
+        });
+        self.moves.record(cell);
+    }
+}
+
 /// The latest move in each key that has had one.
 #[derive(Default)]
 pub(crate) struct Moves {

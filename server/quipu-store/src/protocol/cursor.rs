@@ -1,8 +1,8 @@
 //! The cursor of `SCAN` and its relatives.
 //!
-//! A cursor is a position in one table. Another site, another start or a loaded snapshot has the same entries at other
-//! positions. So the cursor also has a part of the table's tag, and the scan begins again if that does not fit. Redis
-//! allows a scan to repeat entries.
+//! A cursor is a position in one table. Another site, another start, a loaded snapshot or a rebuilt table has the same
+//! entries at other positions. So the cursor also has a part of the table's tag, and the scan begins again if that does
+//! not fit. Redis allows a scan to repeat entries.
 //!
 //! From its highest bits to its lowest, a cursor has the position, the tag and the number of restarts. Some clients keep
 //! it in a JavaScript number, which is exact below 2^53. That leaves 29 bits for the position.
@@ -62,7 +62,7 @@ impl ScanCursor {
     pub fn restarted(self) -> Result<Self> {
         if self.restarts == MAX_RESTARTS {
             return Err(ErrorReply::new(
-                "ERR the scan cannot finish, because the site that answers it has changed too often: \
+                "ERR the scan cannot finish, because its site or its table has changed too often: \
                  begin again with the cursor 0, on one connection",
             ));
         }

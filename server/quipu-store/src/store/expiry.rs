@@ -128,7 +128,7 @@ impl FieldSweep {
                 if !times.contains(&position.0) {
                     break;
                 }
-                if is_due(position.0, scalar) {
+                if is_due(position.0, &scalar) {
                     due.push(FoundField {
                         key: key.to_vec(),
                         field: field.to_vec(),

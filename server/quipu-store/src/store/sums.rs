@@ -71,6 +71,7 @@ impl<'a> SumReader<'a> {
                     .collect()
             }
             View::Object(_) if content.is_written_string() => Vec::new(),
+            View::Hash(fields) if !fields.may_have_sums_of_others(self.me) => Vec::new(),
             View::PackedCounter(_) | View::Hash(_) | View::Object(_) => {
                 self.seen_sums(scalars(content))
             }

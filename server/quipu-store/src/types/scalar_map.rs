@@ -399,6 +399,13 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
         }
     }
 
+    fn rebuild(&mut self, seed: u64) {
+        for (name, scalar) in std::mem::take(self).iter() {
+            self.insert_into_table(&name, seed, scalar.into_owned());
+        }
+        self.compact();
+    }
+
     fn end(&self) -> usize {
         self.table()
             .map_or(usize::from(!self.is_empty()), CollectionTable::end)

@@ -220,3 +220,76 @@ fn a_scan_of_a_sorted_set_that_has_shrunk_misses_no_member() {
         Reply::Array(vec![Reply::Bulk(b"0".into()), found])
     );
 }
+
+#[test]
+fn a_scan_returns_all_entries_that_stay_while_their_table_is_rebuilt() {
+    const ENTRIES: usize = 3000;
+    let stays = |number: &usize| number % 15 == 14;
+
+    for (add, entry, remove, scan) in [
+        ("HSET", "m# v", "HDEL", "HSCAN"),
+        ("SADD", "m#", "SREM", "SSCAN"),
+        ("ZADD", "1 m#", "ZREM", "ZSCAN"),
+    ] {
+        let mut store = store();
+        call(&mut store, &format!("{add} k {}", numbered(entry, ENTRIES)));
+        let mut removed = (0..ENTRIES).filter(|number| !stays(number));
+
+        let mut cursor = "0".to_owned();
+        let mut found = Vec::new();
+        loop {
+            let reply = call(&mut store, &format!("{scan} k {cursor} COUNT 100"));
+            let Reply::Array(parts) = reply else {
+                panic!("{reply:?}");
+            };
+            let [Reply::Bulk(next), Reply::Array(page)] = &parts[..] else {
+                panic!("{parts:?}");
+            };
+            found.extend(page.iter().cloned());
+            cursor = String::from_utf8(next.to_vec()).unwrap();
+            if cursor == "0" {
+                break;
+            }
+            for number in removed.by_ref().take(500) {
+                call(&mut store, &format!("{remove} k m{number}"));
+            }
+        }
+
+        assert_eq!(removed.next(), None);
+        for number in (0..ENTRIES).filter(stays) {
+            let name = Reply::Bulk(format!("m{number}").into_bytes().into());
+            assert!(found.contains(&name), "{scan} has missed m{number}");
+        }
+    }
+}
+
+#[test]
+fn setbit_and_bitfield_in_turn_do_not_log_the_whole_string() {
+    let mut store = store();
+    for line in ["SETBIT k 800000 1", "BITFIELD k SET u8 0 1"] {
+        call(&mut store, line);
+    }
+    take_frames_size(&mut store);
+
+    call(&mut store, "SETBIT k 15 1");
+    call(&mut store, "BITFIELD k INCRBY u8 0 1");
+    assert!(take_frames_size(&mut store) < 200);
+    assert_eq!(
+        call(&mut store, "BITFIELD k GET u16 0"),
+        Reply::Array(vec![Reply::Integer(0x0201)])
+    );
+}
+
+#[test]
+fn sintercard_counts_each_member_of_a_large_set_once() {
+    let mut store = store();
+    for (key, count) in [("a", 1001), ("b", 2000)] {
+        call(&mut store, &format!("SADD {key} {}", numbered("m#", count)));
+    }
+    call(&mut store, "SREM a m7 m500");
+    assert_eq!(call(&mut store, "SINTERCARD 2 b a"), Reply::Integer(999));
+    assert_eq!(
+        call(&mut store, "SINTERCARD 2 b a LIMIT 9"),
+        Reply::Integer(9)
+    );
+}

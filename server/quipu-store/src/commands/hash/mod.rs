@@ -266,14 +266,40 @@ pub(crate) fn increment_field(store: &mut Store, key: &[u8], field: &[u8], by: N
     fields::retain(store, key, field);
 }
 
+/// Writes the fields of a key that has no value, in as few changes as possible.
+fn write_new_fields<'a>(
+    store: &mut Store,
+    key: &[u8],
+    pairs: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+) {
+    // The remains of an old value can have increments, which only a change of one field removes.
+    if store.keys.content(key).is_some() {
+        return pairs.for_each(|(field, value)| store.write_field(key, field, value));
+    }
+
+    let mut pairs = pairs.peekable();
+    while pairs.peek().is_some() {
+        let mut fields = Few::new();
+        let mut size = 0;
+        while let Some((field, value)) = pairs.next_if(|_| size < MAX_BATCH_BYTES) {
+            size += field.len() + value.len();
+            fields.push((Bytes::new(field), Bytes::new(value)));
+        }
+        store.change(&Change::WriteFields {
+            key: Bytes::new(key),
+            time: store.now(),
+            fields,
+        });
+    }
+}
+
 impl Portable for Fields {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
-        for (field, _) in self.iter() {
-            let field = &*field;
-            let Some(value) = self.visible(field, &store.history).to_bytes() else {
-                continue;
-            };
-            store.write_field(key, field, &value);
+        let pairs: Vec<_> = self.pairs(&store.history).collect();
+        let texts = pairs.iter().map(|(field, value)| (&**field, &**value));
+        write_new_fields(store, key, texts);
+
+        for (field, _) in pairs.iter().filter(|_| self.has_expiries()) {
             if let Some(until) = self.expiry(field).filter(|until| *until != NEVER) {
                 fields::expire_at(store, key, field, real_expiry(until));
             }
@@ -285,13 +311,11 @@ impl Portable for Fields {
             return None;
         };
 
-        let mut texts = texts.iter();
-        let mut expiries = expiries.iter();
-        while let (Some(field), Some(value)) = (texts.next(), texts.next()) {
-            store.write_field(key, field, value);
-            if let Some(until) = expiries.next().filter(|until| **until > 0) {
-                fields::expire_at(store, key, field, expiry::MAX_EXPIRY.min(*until));
-            }
+        let pairs = || texts.iter().step_by(2).zip(texts.iter().skip(1).step_by(2));
+        write_new_fields(store, key, pairs());
+
+        for ((field, _), until) in pairs().zip(expiries).filter(|(_, until)| **until > 0) {
+            fields::expire_at(store, key, field, expiry::MAX_EXPIRY.min(*until));
         }
         renew_stock(store, key, key);
         Some(())

@@ -19,10 +19,10 @@ use crate::protocol::{
 };
 use crate::store::Store;
 use crate::store::class::STREAM;
-use crate::types::stream::Stream;
 use crate::types::stream::groups::{Group, GroupChange, GroupProgress};
 use crate::types::stream::id::Id;
 use crate::types::stream::pending::Pending;
+use crate::types::stream::{Stream, StreamEntry};
 
 const NO_STREAM: ErrorReply = ErrorReply::new(
     "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.",
@@ -382,8 +382,16 @@ pub(super) fn raise_if_new_consumer(store: &mut Store, key: &[u8], name: &[u8], 
 /// Replies with the entries that have these ids. A removed entry has a null in place of its fields.
 pub(super) fn write_delivered<T>(stream: &Stream, ids: &[(Id, T)], out: &mut dyn Output) {
     out.array(ids.len());
+    let first = ids.first().map_or(Id::MAX, |(id, _)| *id);
+    let mut following = stream.range(first, Id::MAX);
     for (id, _) in ids {
-        match stream.range(*id, *id).next() {
+        // Most often the ids are those of consecutive entries.
+        let is_wanted = |entry: &StreamEntry<'_>| entry.id == *id;
+        let entry = following.next().filter(is_wanted).or_else(|| {
+            following = stream.range(*id, Id::MAX);
+            following.next().filter(is_wanted)
+        });
+        match entry {
             Some(entry) => entry.write_to(out),
             None => (id, NullArray).write_to(out),
         }

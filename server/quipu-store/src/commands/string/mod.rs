@@ -17,8 +17,8 @@ use serde_bytes::Bytes;
 use crate::database::Database;
 use crate::keyspace::View;
 use crate::protocol::{
-    Args, ErrorReply, MILLIS, MILLIS_AT, OK, Output, Result, SECONDS, SECONDS_AT, ToReply, Unit,
-    choice, index_range, integer, is, reply, unsigned,
+    Args, ErrorReply, MILLIS, MILLIS_AT, Null, OK, Output, Result, SECONDS, SECONDS_AT, ToReply,
+    Unit, choice, index_range, integer, is, reply, unsigned,
 };
 use crate::store::class::{GENERIC, STRING};
 use crate::store::updates::update;
@@ -314,16 +314,19 @@ pub(crate) fn getdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 
 pub(crate) fn getex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let options = SetOptions::parse(&args[1..], false)?;
-    let value = string_or_hll(store, args[0])?.map(Cow::into_owned);
-    if value.is_some() {
-        if let Some(expiry) = options.expiry(store.now(), "getex")? {
-            let stays = store.expire_at(args[0], expiry);
-            store.raise(GENERIC, if stays { "expire" } else { "del" }, args[0]);
-        } else if options.persists && store.persist(args[0]) {
-            store.raise(GENERIC, "persist", args[0]);
-        }
+    let Some(value) = string_or_hll(store, args[0])? else {
+        return reply(out, Null);
+    };
+    let expiry = options.expiry(store.now(), "getex")?;
+    out.bulk(&value);
+
+    if let Some(expiry) = expiry {
+        let stays = store.expire_at(args[0], expiry);
+        store.raise(GENERIC, if stays { "expire" } else { "del" }, args[0]);
+    } else if options.persists && store.persist(args[0]) {
+        store.raise(GENERIC, "persist", args[0]);
     }
-    reply(out, value)
+    Ok(())
 }
 
 pub(crate) fn mset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {

@@ -75,8 +75,16 @@ pub(crate) fn set_bit(
         content.has_sums() || content.object().is_some_and(|it| it.scalar.is_edited())
     });
 
+    // Changed bits would force the next `BITFIELD` to write the whole string.
+    let is_patchable = || {
+        !merges_edits(store)
+            && !store.draft.is_on()
+            && length > MIN_SAVED_BYTES
+            && base_of(store, key).is_some()
+    };
+
     let is_changed = old != is_one || byte >= length;
-    if is_covered {
+    if is_covered || is_patchable() {
         if is_changed && merges_edits(store) {
             store.check_edit(key)?;
             edit(store, key, Edit::Field(BitField::of_bit(at, is_one)));

@@ -100,7 +100,7 @@ impl Fields {
                 BoxedFields::Series(series) => series.increment(field, total, by, dot),
                 BoxedFields::Table(large) => match large.table.at_mut(large.table.find(field)?)? {
                     FieldEntry::Counter(_, counter) => counter.increment(dot, total, by),
-                    FieldEntry::Other(..) => None,
+                    FieldEntry::Expiring(..) | FieldEntry::Other(..) => None,
                 },
             },
         }
@@ -119,6 +119,9 @@ impl Fields {
             && packed::write_object(block, fields, time, author)
         {
             return;
+        }
+        if fields.len() > MAX_PACKED_ENTRIES {
+            self.expand(seed);
         }
 
         for (field, value) in fields {
@@ -207,7 +210,7 @@ impl Fields {
             Layout::Series(series) => series.increments_at(series.row_of(field)?, incarnation),
             Layout::Table(large) => match large.table.get(field)? {
                 FieldEntry::Counter(_, counter) => counter.increments_of(incarnation),
-                FieldEntry::Other(_, scalar) => open_increments(scalar, incarnation).cloned(),
+                other => open_increments(&other.scalar(), incarnation).cloned(),
             },
         }
     }
@@ -354,14 +357,14 @@ impl Fields {
     pub(crate) fn by_expiry(
         &self,
         from: ScheduleEntry,
-    ) -> impl Iterator<Item = (ScheduleEntry, &[u8], &Scalar)> {
+    ) -> impl Iterator<Item = (ScheduleEntry, &[u8], Cow<'_, Scalar>)> {
         let entries = self
             .schedule()
             .into_iter()
             .flat_map(move |schedule| schedule.from(from));
         entries.filter_map(|entry| {
             let (name, field) = self.table()?.at(entry.1)?;
-            Some((entry, name, field.unpacked()?))
+            Some((entry, name, field.scalar()))
         })
     }
 

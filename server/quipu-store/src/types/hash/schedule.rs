@@ -3,11 +3,8 @@
 //! An expired field stays in the table until no site can have extended its TTL. Meanwhile its cell is left
 //! out of the set of visible cells, so that counts and scans need no filter.
 
-use std::collections::BTreeSet;
-
 use crate::causal::{HELD, NEVER};
-use crate::collections::Cells;
-use crate::collections::memory;
+use crate::collections::{Cells, Timeline};
 use crate::types::string::expiry::Timing;
 
 /// The expiry of a field, and its cell. A field with marks to free, or with hidden values beside newer ones, also has
@@ -17,7 +14,7 @@ pub(crate) type ScheduleEntry = (u64, u32);
 /// The fields of a hash that store an expiry.
 #[derive(Clone, Default)]
 pub(super) struct Schedule {
-    entries: BTreeSet<ScheduleEntry>,
+    entries: Timeline,
     /// The time up to which expired fields are hidden.
     now: u64,
 }
@@ -44,7 +41,7 @@ impl FieldTimes {
 
 impl Schedule {
     pub(super) fn memory(&self) -> usize {
-        size_of::<Self>() + memory::of_btree::<ScheduleEntry>(self.entries.len())
+        size_of::<Self>() + Timeline::BYTES_PER_ENTRY * self.entries.len()
     }
 
     /// Records that the expiry of the field at a cell has changed.
@@ -55,10 +52,11 @@ impl Schedule {
         };
 
         for entry in old.into_iter().flat_map(entries_of).flatten() {
-            self.entries.remove(&entry);
+            self.entries.remove(entry);
         }
-        self.entries
-            .extend(new.into_iter().flat_map(entries_of).flatten());
+        for entry in new.into_iter().flat_map(entries_of).flatten() {
+            self.entries.insert(entry);
+        }
     }
 
     /// Removes the fields that have expired since the last call from `visible`, and returns their number. If the
@@ -89,13 +87,13 @@ impl Schedule {
         self.now
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(super) const fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
     /// Returns the entries from `entry` on.
     pub(super) fn from(&self, entry: ScheduleEntry) -> impl Iterator<Item = ScheduleEntry> {
-        self.entries.range(entry..).copied()
+        self.entries.from(entry)
     }
 
     pub(super) fn times(&self) -> FieldTimes {

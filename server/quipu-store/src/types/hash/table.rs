@@ -13,7 +13,7 @@ use crate::collections::{Block, Cells, CollectionTable, Either, OVERHEAD, TableE
 use crate::number::Number;
 use crate::types::scalar_map::{CELLS_AHEAD, MapEntry, ScalarTable, SumAuthors, visit_latest_sums};
 use crate::types::string::expiry::{Timing, timing, visible_value};
-use crate::types::string::{PackedCounter, Scalar, Visible};
+use crate::types::string::{PackedCounter, PackedField, Scalar, Visible};
 
 /// The two boxed encodings of a hash. A key's entry has room for only one variant beside a block.
 #[derive(Clone)]
@@ -37,11 +37,12 @@ pub(crate) struct FieldTable {
 
 /// A field in a table.
 #[derive(Clone)]
-// This puts the name at the same offset in both variants.
+// This puts the name at the same offset in all variants.
 #[repr(u8)]
 pub(crate) enum FieldEntry {
     /// A counter without expiry metadata.
     Counter(Name, PackedCounter),
+    Expiring(Name, PackedField),
     Other(Name, Scalar),
 }
 
@@ -52,7 +53,7 @@ impl TableEntry for FieldEntry {
 
     #[inline]
     fn name(&self) -> &Name {
-        let (Self::Counter(name, _) | Self::Other(name, _)) = self;
+        let (Self::Counter(name, _) | Self::Expiring(name, _) | Self::Other(name, _)) = self;
         name
     }
 
@@ -71,6 +72,7 @@ impl FieldEntry {
     pub(crate) fn visible(&self, history: &History) -> Visible<'_> {
         match self {
             Self::Counter(_, counter) => counter.visible(),
+            Self::Expiring(_, field) => field.visible(),
             Self::Other(_, scalar) => visible_value(scalar, history),
         }
     }
@@ -78,25 +80,32 @@ impl FieldEntry {
     pub(super) fn scalar(&self) -> Cow<'_, Scalar> {
         match self {
             Self::Counter(_, counter) => Cow::Owned(counter.to_scalar()),
+            Self::Expiring(_, field) => Cow::Owned(field.to_scalar()),
             Self::Other(_, scalar) => Cow::Borrowed(scalar),
         }
     }
 
-    /// Returns the scalar of a field that is no packed counter.
+    /// Returns the scalar of a field that is not packed.
     pub(super) const fn unpacked(&self) -> Option<&Scalar> {
         match self {
-            Self::Counter(..) => None,
+            Self::Counter(..) | Self::Expiring(..) => None,
             Self::Other(_, scalar) => Some(scalar),
         }
     }
 
+    #[inline]
     pub(super) fn timing(&self) -> Option<Timing> {
-        timing(self.unpacked()?)
+        match self {
+            Self::Counter(..) => None,
+            Self::Expiring(_, field) => field.timing(),
+            Self::Other(_, scalar) => timing(scalar),
+        }
     }
 
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
         match self {
             Self::Counter(_, counter) => counter.has(test),
+            Self::Expiring(_, field) => field.has(test),
             Self::Other(_, scalar) => scalar.has(test),
         }
     }
@@ -104,6 +113,7 @@ impl FieldEntry {
     fn size(&self) -> usize {
         match self {
             Self::Counter(_, counter) => counter.size(),
+            Self::Expiring(_, field) => field.memory() + OVERHEAD,
             Self::Other(_, scalar) => scalar.size(),
         }
     }
@@ -111,6 +121,7 @@ impl FieldEntry {
     fn memory(&self) -> usize {
         match self {
             Self::Counter(_, counter) => counter.memory(),
+            Self::Expiring(_, field) => field.memory(),
             Self::Other(_, scalar) => scalar.memory(),
         }
     }
@@ -169,13 +180,13 @@ impl FieldTable {
         let Some(entry) = self.table.at_mut(cell) else {
             return;
         };
+        let old_expiry = self.schedule.as_ref().and_then(|_| entry.timing());
         let mut scalar = match entry {
-            FieldEntry::Counter(_, counter) => counter.to_scalar(),
             FieldEntry::Other(_, scalar) => std::mem::take(scalar),
+            _ => FieldEntry::scalar(entry).into_owned(),
         };
 
         let now = self.schedule.as_deref().map_or(0, Schedule::now);
-        let old_expiry = self.schedule.as_ref().and_then(|_| timing(&scalar));
         let was_alive = scalar.is_alive() && !has_passed(old_expiry, now);
         let was_incremented = scalar.has_increments();
 
@@ -201,6 +212,8 @@ impl FieldTable {
             self.table.remove(cell);
         } else if let Some(counter) = PackedCounter::of(&scalar) {
             *entry = FieldEntry::Counter(*entry.name(), counter);
+        } else if let Some(field) = expiry.and_then(|expiry| PackedField::of(&scalar, expiry)) {
+            *entry = FieldEntry::Expiring(*entry.name(), field);
         } else {
             *entry = FieldEntry::Other(*entry.name(), scalar);
         }
@@ -319,7 +332,7 @@ impl ScalarTable for BoxedFields {
             let visit = |last, total: &Number| visit(name, last, total);
             match entry {
                 FieldEntry::Counter(_, counter) => counter.visit_latest_sums(visit),
-                FieldEntry::Other(_, scalar) => scalar.visit_latest_sums(visit),
+                other => other.scalar().visit_latest_sums(visit),
             }
         }
     }

@@ -24,6 +24,9 @@ use member_name::{decode, decode_into, with_encoded};
 /// Maximum number of members of a set that Redis stores as a list of integers.
 const MAX_INTSET_ENTRIES: usize = 512;
 
+/// The number of cells that [`Members::spread_names`] visits in one pass over a table.
+const SAMPLE_SIZE: u32 = 16;
+
 /// One addition of a member, as the bytes of its dot. They need no alignment, so a table entry takes 29 bytes.
 type First = [u8; size_of::<Dot>()];
 
@@ -223,11 +226,7 @@ impl Members {
                 table: Table::new(seed),
                 more: BTreeSet::new(),
             };
-            for (member, additions) in self.iter() {
-                for dot in additions {
-                    large.insert(&member, dot);
-                }
-            }
+            large.insert_all(self);
             *self = Self::Large(Box::new(large));
         }
 
@@ -266,6 +265,17 @@ impl Members {
             Self::Small(block) => Either::Small(block.parts().map(|(name, ..)| decode(name))),
             Self::Large(large) => Either::Large(large.table.iter().map(|(name, _)| name.into())),
         }
+    }
+
+    /// Returns the members in an order whose first ones are a sample of all. [`Self::names`] begins with the oldest.
+    pub(crate) fn spread_names(&self) -> impl Iterator<Item = Cow<'_, [u8]>> {
+        let Some(table) = self.table() else {
+            return Either::Small(self.names());
+        };
+        let end = u32::try_from(table.end()).unwrap_or(u32::MAX);
+        let stride = end.div_ceil(SAMPLE_SIZE);
+        let cells = (0..stride).flat_map(move |first| (first..end).step_by(stride as usize));
+        Either::Large(cells.filter_map(|cell| Some(table.at(cell)?.0.into())))
     }
 
     /// Visits the members in the order of [`Self::names`], without an allocation for each integer.
@@ -386,6 +396,14 @@ impl MemberTable {
             .is_some_and(|(_, first)| *first != dot.to_bytes())
         {
             self.more.insert((cell, dot));
+        }
+    }
+
+    fn insert_all(&mut self, members: &Members) {
+        for (member, additions) in members.iter() {
+            for dot in additions {
+                self.insert(&member, dot);
+            }
         }
     }
 
@@ -526,12 +544,7 @@ impl Container for Members {
     }
 
     fn join(&mut self, other: Self) {
-        let large = self.large_mut(0);
-        for (name, additions) in other.iter() {
-            for dot in additions {
-                large.insert(&name, dot);
-            }
-        }
+        self.large_mut(0).insert_all(&other);
     }
 
     fn expand(&mut self, seed: u64) {
@@ -544,6 +557,12 @@ impl Container for Members {
         {
             *self = small;
         }
+    }
+
+    fn rebuild(&mut self, seed: u64) {
+        let old = std::mem::take(self);
+        self.large_mut(seed).insert_all(&old);
+        self.compact();
     }
 
     fn is_empty(&self) -> bool {

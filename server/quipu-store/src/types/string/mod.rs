@@ -24,6 +24,7 @@
 //! - `packed.rs`: the encoding in a block. `merge.rs`: splitting at an expiry, and the merge of two snapshots.
 //! - `plain.rs`: the encoding of a key that has only a written value. `written_counter.rs`: one with increments too.
 //! - `packed_counter.rs`: the encoding of any other counter, and of those in large hashes and sorted sets.
+//! - `packed_field.rs`: the encoding of a field with a TTL in a large hash.
 //! - `edit.rs`, `field.rs`: one edit. `edit_log.rs`: their order. `expiry/`: the expiries of a field.
 //! - `continued.rs`: the sums that a removal without a list had seen.
 
@@ -36,6 +37,7 @@ pub(crate) mod field;
 mod merge;
 pub(super) mod packed;
 mod packed_counter;
+mod packed_field;
 mod plain;
 mod score;
 pub(crate) mod value;
@@ -56,6 +58,7 @@ use crate::number::Number;
 pub(crate) use bits::{Bits, Digit, Text, record_latest};
 pub(crate) use edit_log::EditLog;
 pub(crate) use packed_counter::PackedCounter;
+pub(crate) use packed_field::PackedField;
 pub(crate) use plain::PlainString;
 pub(crate) use score::{Rule, Written, score_in};
 use value::{CLOCK_BITS, ScalarWrite, Value, ValueState, clock};

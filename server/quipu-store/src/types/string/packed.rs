@@ -20,8 +20,9 @@
 use std::borrow::Cow;
 
 use serde_bytes::Bytes;
+use smallvec::SmallVec;
 
-use super::expiry::{annotation_of, timing};
+use super::expiry::{Timing, annotation_of, timing};
 use super::value::{ScalarWrite, Value, ValueState};
 use super::{More, Scalar, Visible, is_seen};
 use crate::causal::{Author, Dot, HELD, Incarnation, NEVER};
@@ -48,7 +49,7 @@ const MORE: u64 = 16;
 
 /// The encoding of an annotated field, and the marker with which it begins. No header of a sum equals it, because a
 /// folded sum has no removed part.
-const ANNOTATED: u8 = 2;
+pub(super) const ANNOTATED: u8 = 2;
 const MARKER: u8 = 3;
 const _: () = assert!(MARKER as u64 == FOLDED | REMOVED);
 
@@ -79,34 +80,13 @@ impl Packed for Scalar {
         if self.writes().any(|write| {
             write.value.state().is_some() || write.value.bytes().len() > MAX_PACKED_BYTES
         }) {
-            return pack_annotated(self, origin, bytes);
+            return pack_with_timing(self, timing(self)?, origin, bytes);
         }
 
-        let written = self
-            .write
-            .as_ref()
-            .map(|write| (write.dot, write.at, write.value.bytes()));
-        match (&self.more, written) {
-            (Some(more), _) if !more.writes.is_empty() || more.bits.is_some() => None,
-            (Some(more), written) if self.has_sums() => {
-                let mut left = more.increments.len() + more.folded.len();
-                let mut pack = |sum: &Increments, flags| {
-                    left -= 1;
-                    sum.pack(if left > 0 { flags | MORE } else { flags }, origin, bytes);
-                };
-                for sum in &more.increments {
-                    pack(sum, 0);
-                }
-                for Folded { last, total } in &more.folded {
-                    pack(
-                        &Increments::new(last.number(), *last, total.clone()),
-                        FOLDED,
-                    );
-                }
-                Some(2 + written.map_or(0, |written| pack_value(written, false, origin, bytes)))
-            }
-            (_, written) => Some(pack_value(written?, true, origin, bytes)),
+        if self.writes().nth(1).is_some() {
+            return None;
         }
+        pack_content(self, self.write.as_ref(), origin, bytes)
     }
 
     fn unpack(encoding: u8, mut bytes: &[u8], origin: &Origin) -> Self {
@@ -155,6 +135,39 @@ impl Packed for Scalar {
         }
         Some(())
     }
+}
+
+/// Appends the sums of a scalar and its only written value, and returns the encoding. Returns `None` if it has neither,
+/// or has changed bits.
+fn pack_content(
+    scalar: &Scalar,
+    write: Option<&ScalarWrite>,
+    origin: &Origin,
+    bytes: &mut Vec<u8>,
+) -> Option<u8> {
+    let written = write.map(|write| (write.dot, write.at, write.value.bytes()));
+    if scalar.bits().is_some() {
+        return None;
+    }
+    if !scalar.has_sums() {
+        return Some(pack_value(written?, true, origin, bytes));
+    }
+
+    let mut left = scalar.increments().len() + scalar.folded().len();
+    let mut pack = |sum: &Increments, flags| {
+        left -= 1;
+        sum.pack(if left > 0 { flags | MORE } else { flags }, origin, bytes);
+    };
+    for sum in scalar.increments() {
+        pack(sum, 0);
+    }
+    for Folded { last, total } in scalar.folded() {
+        pack(
+            &Increments::new(last.number(), *last, total.clone()),
+            FOLDED,
+        );
+    }
+    Some(2 + written.map_or(0, |written| pack_value(written, false, origin, bytes)))
 }
 
 /// The parts of an encoded annotated field.
@@ -210,34 +223,46 @@ impl<'a> Annotated<'a> {
     }
 }
 
-/// Appends an annotated field, and returns its encoding. Returns `None` if it has no annotations,
-/// is too large, or its rest has no encoding.
-fn pack_annotated(field: &Scalar, origin: &Origin, bytes: &mut Vec<u8>) -> Option<u8> {
-    let timing = timing(field)?;
+/// Returns true if a field cannot be read from its encoding: it may have hidden values, or its expiry is held.
+pub(super) fn needs_table(timing: Timing) -> bool {
+    timing.cleanup > 0 || (HELD..NEVER).contains(&timing.until)
+}
+
+/// Appends an annotated field, and returns its encoding. Returns `None` if it is too large, or its rest has no encoding.
+pub(super) fn pack_with_timing(
+    field: &Scalar,
+    timing: Timing,
+    origin: &Origin,
+    bytes: &mut Vec<u8>,
+) -> Option<u8> {
     if field.size() > MAX_PACKED_BYTES {
         return None;
     }
 
-    let mut rest = field.clone();
-    let mut annotations = Vec::new();
-    for annotation in rest.take_all(|write| annotation_of(write).is_some()) {
+    let (annotated, written): (SmallVec<[_; 4]>, SmallVec<[_; 4]>) =
+        (field.writes()).partition(|write| annotation_of(write).is_some());
+    let mut annotations = Vec::with_capacity(field.size());
+    for annotation in annotated {
         origin.pack(annotation.dot, &mut annotations);
         write(&mut annotations, annotation.at);
         write(&mut annotations, annotation.value.bytes().len() as u64);
         annotations.extend_from_slice(annotation.value.bytes());
     }
-    rest.tidy();
 
-    let needs_table = timing.cleanup > 0 || (HELD..NEVER).contains(&timing.until);
     bytes.push(MARKER);
-    write(bytes, if needs_table { 0 } else { timing.until });
+    write(bytes, if needs_table(timing) { 0 } else { timing.until });
     write(bytes, annotations.len() as u64);
     bytes.extend_from_slice(&annotations);
 
     let at = bytes.len();
     bytes.push(NO_VALUE);
-    if !rest.is_empty() {
-        bytes[at] = rest.pack(origin, bytes)?;
+    match written[..] {
+        [] if !field.has_sums() && field.bits().is_none() => {}
+        [] => bytes[at] = pack_content(field, None, origin, bytes)?,
+        [write] if write.value.state().is_none() => {
+            bytes[at] = pack_content(field, Some(write), origin, bytes)?;
+        }
+        _ => return None,
     }
     Some(ANNOTATED)
 }
