@@ -468,6 +468,7 @@ fn errors_have_a_status_a_cause_and_a_hint() {
         ("GET /v1/strings/a/b", "", 404, "no path"),
         ("PUT /v1/counters/n", "", 405, "no PUT"),
         ("GET /v1/events", "", 400, "no keys"),
+        ("GET /v1/events?key=game&top=0", "", 400, "from 1 to 1000"),
         (
             "POST /v1/commands",
             r#"["GET"]"#,
@@ -552,6 +553,26 @@ fn events_begin_with_the_current_value_and_show_changes_of_all_sites() {
         event = events.next();
     }
     assert_eq!(event, json!({ "key": "k", "type": "none", "value": null }));
+}
+
+#[test]
+fn each_reader_of_a_leaderboard_gets_its_own_number_of_members() {
+    let site = Site::start("paris", "--http 0");
+    let mut client = site.client();
+    let members: Vec<_> = (0..100).map(|score| format!("{score} m{score}")).collect();
+    client.expect(&[(&format!("ZADD board {}", members.join(" ")), ":100")]);
+
+    let mut readers = [("", 100), ("", 100), ("&top=3", 3)]
+        .map(|(top, length)| (Events::open(&site, &format!("key=board{top}")), length));
+    for (leader, next) in [("m99", "m0"), ("m0", "m1"), ("m1", "m2")] {
+        for (events, length) in &mut readers {
+            let event = events.next();
+            assert_eq!(event["value"][0]["member"], leader);
+            assert_eq!(event["value"].as_array().unwrap().len(), *length);
+            assert_eq!(event["truncated"] == true, *length == 3);
+        }
+        client.call(&format!("ZINCRBY board 1000 {next}"));
+    }
 }
 
 #[test]

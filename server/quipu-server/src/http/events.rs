@@ -24,6 +24,7 @@ use super::prefixes::require_prefixes;
 use super::problem::Problem;
 use super::sources::parse_client_name;
 use super::unsent::Subject;
+use super::values::MAX_ENTRIES;
 use super::watch::{AnyEvent, Framing, Interest, MAX_KEYS, Watch, WatchUpdate};
 
 const MAX_SOURCES: usize = 100;
@@ -55,6 +56,8 @@ pub(super) struct Keys {
     #[serde(default, deserialize_with = "one_or_several")]
     #[schemars(with = "Vec<String>")]
     presence: Vec<Text>,
+    /// The number of members that the events of a leaderboard show, from 1 to 1000. The default is 1000.
+    top: Option<usize>,
     /// The random id of the page, for `presence`.
     #[serde(default)]
     #[schemars(with = "String")]
@@ -116,6 +119,7 @@ impl Keys {
         let sources = (!sources.is_empty()).then_some(sources);
         Ok(Interest {
             collections: std::mem::take(&mut self.collections),
+            top: self.top,
             subjects: self.subjects(),
             sources,
             client,
@@ -240,6 +244,18 @@ async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
         ..
     } = keys;
     collections.values().try_for_each(Selection::check)?;
+
+    if keys
+        .top
+        .is_some_and(|top| !(1..=MAX_ENTRIES).contains(&top))
+    {
+        let detail = format!("`top` must be from 1 to {MAX_ENTRIES}");
+        return Err(Problem::new(
+            StatusCode::BAD_REQUEST,
+            detail,
+            "add `?top=10`",
+        ));
+    }
 
     let count = key.len().max(collections.len()) + prefix.len() + state.len() + presence.len();
     let has_token = call.grant().is_some();

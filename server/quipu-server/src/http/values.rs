@@ -3,6 +3,8 @@
 //! The *reader* is the client that receives the events. The *position* of a source is the number of its last command
 //! that has run.
 
+use std::rc::Rc;
+
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -13,6 +15,7 @@ use super::json::{Object, Reply, Text, read_replies};
 use super::source_part::position_in;
 use super::sources::{inherits_positions, key_of, slot_suffix};
 use super::states::value_of;
+use crate::client::proxy::is_unavailable;
 use crate::net::resp::encode;
 
 /// The number of entries of a large value that an event shows. For hashes and sets it is only the `COUNT` of a scan.
@@ -37,10 +40,10 @@ pub(super) struct Event {
 }
 
 impl Event {
-    /// Converts the reply to a [`read_command`].
-    pub(super) fn new(key: Vec<u8>, mut read: KeyReplies) -> Self {
-        let (value, truncated) =
-            value_in(&read.r#type.0, read.replies.pop().unwrap_or(Reply::Null));
+    /// Converts the reply to a [`read_command`] with the same `top`.
+    pub(super) fn new(key: Vec<u8>, mut read: KeyReplies, top: usize) -> Self {
+        let reply = read.replies.pop().unwrap_or(Reply::Null);
+        let (value, truncated) = value_in(&read.r#type.0, reply, top);
         Self {
             key: Text(key),
             r#type: read.r#type,
@@ -136,10 +139,43 @@ pub(super) async fn read_key(
     Ok(Reading::Complete(read))
 }
 
-/// Returns the command that reads a key of a type, or `None` if events cannot show that type. For lists and sorted
-/// sets it requests one extra entry, which reveals truncation.
-pub(super) fn read_command(r#type: &[u8], key: &[u8]) -> Option<Vec<u8>> {
-    let count = MAX_ENTRIES.to_string();
+/// Reads the value of a key for a reader without sources, and returns its encoded event. Returns `None` if the user may
+/// not read the key.
+pub(super) async fn read_event(
+    caller: &mut HttpClient,
+    key: &[u8],
+    top: usize,
+) -> Result<Option<Rc<str>>, KeyUnavailable> {
+    let r#type = caller.call(&[b"TYPE", key]).await;
+    if r#type.is_unavailable() {
+        return Err(KeyUnavailable);
+    }
+    let Some(r#type) = r#type.text() else {
+        return Ok(None);
+    };
+
+    let command = read_command(&r#type.0, key, top).unwrap_or_default();
+    let reply = caller.run(command.clone()).await;
+    if reply.strip_prefix(b"-").is_some_and(is_unavailable) {
+        return Err(KeyUnavailable);
+    }
+
+    let encode = |reply: &[u8]| {
+        let read = KeyReplies {
+            r#type,
+            replies: read_replies(reply),
+            positions: Object::default(),
+        };
+        json!(Event::new(key.to_vec(), read, top)).to_string()
+    };
+    let cache = &mut caller.server.borrow_mut().event_cache;
+    Ok(Some(cache.get_or_encode(&command, reply, encode)))
+}
+
+/// Returns the command that reads a key of a type, or `None` if events cannot show that type. Of a sorted set, it reads
+/// the `top` members. For lists and sorted sets it requests one extra entry, which reveals truncation.
+pub(super) fn read_command(r#type: &[u8], key: &[u8], top: usize) -> Option<Vec<u8>> {
+    let count = max_entries(r#type, top).to_string();
     let count = count.as_bytes();
     let args: &[&[u8]] = match r#type {
         b"string" => &[b"GET", key],
@@ -154,11 +190,11 @@ pub(super) fn read_command(r#type: &[u8], key: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Returns the value in the reply of a [`read_command`], and true if it is truncated.
-fn value_in(r#type: &[u8], reply: Reply) -> (Value, bool) {
+fn value_in(r#type: &[u8], reply: Reply, top: usize) -> (Value, bool) {
     match (r#type, reply) {
         (b"zset" | b"list", Reply::List(mut all)) => {
-            let is_truncated = all.len() > MAX_ENTRIES;
-            all.truncate(MAX_ENTRIES);
+            let is_truncated = all.len() > max_entries(r#type, top);
+            all.truncate(max_entries(r#type, top));
             let value = if r#type == b"zset" {
                 json!(entries(Reply::List(all)))
             } else {
@@ -182,6 +218,10 @@ fn value_in(r#type: &[u8], reply: Reply) -> (Value, bool) {
         (b"state", Reply::Text(json)) => (value_of(&json.0), false),
         (_, reply) => (json!(reply), false),
     }
+}
+
+fn max_entries(r#type: &[u8], top: usize) -> usize {
+    if r#type == b"zset" { top } else { MAX_ENTRIES }
 }
 
 /// Returns the fields in the reply of `HSCAN`.

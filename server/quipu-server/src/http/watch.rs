@@ -31,7 +31,9 @@ use super::problem::Problem;
 use super::states::{self, StateChange};
 use super::token::{Grant, Right};
 use super::unsent::{Subject, Unsent};
-use super::values::{Event, KeyUnavailable, Reading, read_command, read_key};
+use super::values::{
+    Event, KeyUnavailable, MAX_ENTRIES, Reading, read_command, read_event, read_key,
+};
 use crate::clock;
 use crate::pubsub::tracking::{Scope, TrackingMode};
 use crate::registry::{Buffer, Push};
@@ -43,6 +45,9 @@ pub(super) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The size at which events or replies are sent without waiting for further ones, in bytes.
 pub(super) const CHUNK: usize = 16 << 10;
+
+/// The maximum number of bytes around the data of an event.
+const MAX_FRAMING: usize = 20;
 
 /// The number of keys that are read for one chunk, after which other clients get their turn.
 const READS_PER_CHUNK: usize = 250;
@@ -142,6 +147,8 @@ pub(super) struct Interest {
     pub(super) subjects: BTreeSet<Subject>,
     /// The sources whose positions come with each value. They replace the previous ones.
     pub(super) sources: Option<Vec<String>>,
+    /// The number of members that the events of a sorted set show. It replaces the previous one.
+    pub(super) top: Option<usize>,
     /// The id of the web page, if it is present at a key.
     pub(super) client: String,
     /// The positions in the deltas of states that the reader has from an earlier stream.
@@ -195,6 +202,7 @@ pub(super) struct Watcher {
     /// The keys that the token may not read. The next token may.
     denied: BTreeSet<Subject>,
     sources: Vec<String>,
+    top: usize,
     client: String,
     presences: BTreeMap<Vec<u8>, Presence>,
     /// For each state, the position in its deltas up to which the reader has them.
@@ -235,6 +243,7 @@ impl Watch {
             subjects: BTreeSet::new(),
             denied: BTreeSet::new(),
             sources: Vec::new(),
+            top: MAX_ENTRIES,
             client: String::new(),
             presences: BTreeMap::new(),
             cursors: BTreeMap::new(),
@@ -461,6 +470,7 @@ impl Watcher {
                 }
             }
         }
+        self.top = interest.top.unwrap_or(self.top);
         if !interest.client.is_empty() {
             self.client = interest.client;
         }
@@ -616,9 +626,7 @@ impl Watcher {
             let outcome = self.read(caller, subject.clone()).await;
             self.set_readable(subject, outcome.is_ok());
             if let Ok(Some(event)) = outcome {
-                self.watch
-                    .framing
-                    .append(&mut chunk, &json!(event).to_string());
+                self.watch.framing.append(&mut chunk, &event);
             }
 
             if chunk.len() >= CHUNK {
@@ -641,18 +649,23 @@ impl Watcher {
         }
     }
 
-    /// Reads a changed key. Returns `None` if it needs no event.
+    /// Reads a changed key, and returns its encoded event. Returns `None` if it needs none.
     async fn read(
         &mut self,
         caller: &mut HttpClient,
         subject: Subject,
-    ) -> Result<Option<AnyEvent>, KeyUnavailable> {
+    ) -> Result<Option<Rc<str>>, KeyUnavailable> {
         // The reader may have left the key, or lost the right to it, while it waited.
         if !self.is_watched(&subject) {
             return Ok(None);
         }
 
-        Ok(match subject {
+        let event = match subject {
+            Subject::Value(key)
+                if self.sources.is_empty() && self.collections.selection(&key).is_none() =>
+            {
+                return read_event(caller, &key, self.top).await;
+            }
             Subject::State(key) => {
                 let change =
                     states::read_change(caller, &key, self.cursors.entry(key.clone()).or_default())
@@ -661,7 +674,8 @@ impl Watcher {
             }
             Subject::Value(key) => self.read_value(caller, key).await?,
             Subject::Presence(_) => None,
-        })
+        };
+        Ok(event.map(|event| json!(event).to_string().into()))
     }
 
     /// Reads the view of a key that has a selection, and otherwise its value.
@@ -674,7 +688,7 @@ impl Watcher {
         loop {
             let commands = |r#type: &[u8]| match selection {
                 Some(selection) => selection.commands(r#type, &key),
-                None => read_command(r#type, &key).into_iter().collect(),
+                None => read_command(r#type, &key, self.top).into_iter().collect(),
             };
             let read = match read_key(caller, &key, &self.sources, commands).await? {
                 Reading::Complete(read) => read,
@@ -688,7 +702,7 @@ impl Watcher {
             // If the view cannot be read, as under an ACL without `SCARD`, the second round reads the value.
             let Some(selection) = selection.take() else {
                 self.collections.take_view(&key);
-                return Ok(Some(AnyEvent::Value(Event::new(key, read))));
+                return Ok(Some(AnyEvent::Value(Event::new(key, read, self.top))));
             };
             if let Some(view) = selection.view(read) {
                 let change = self.collections.update(&key, view);
@@ -745,6 +759,7 @@ impl Watcher {
 
 impl Framing {
     fn append(self, chunk: &mut String, data: &str) {
+        chunk.reserve(data.len() + MAX_FRAMING);
         // A string can always be written to.
         let _ = match self {
             Self::ServerSent { .. } => writeln!(chunk, "data: {data}\n"),

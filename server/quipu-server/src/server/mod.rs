@@ -8,6 +8,7 @@
 
 mod configured_users;
 pub(crate) mod drift;
+mod event_cache;
 pub(crate) mod eviction;
 pub(crate) mod handle;
 pub(crate) mod probes;
@@ -48,6 +49,7 @@ use crate::registry::{AdmitError, Client};
 use crate::shard::{Global, Shard};
 use crate::slots::slot;
 use drift::DriftWatch;
+use event_cache::EventCache;
 pub(crate) use handle::{ServerHandle, ShardHandle, ShardMoved};
 use probes::Probes;
 use quotas::Quotas;
@@ -73,6 +75,7 @@ pub(crate) struct Server {
     pub(crate) slow_log: SlowLog,
     pub(crate) command_stats: CommandStats,
     pub(crate) http: HttpCounters,
+    pub(crate) event_cache: EventCache,
     pub(crate) quotas: Quotas,
     pub(crate) startup: Startup,
     /// Passes in-process connections to the listener, each with the name of its user. `REPLICAOF` uses one.
@@ -134,6 +137,7 @@ impl Server {
             slow_log: SlowLog::default(),
             command_stats: CommandStats::default(),
             http: HttpCounters::default(),
+            event_cache: EventCache::default(),
             quotas: Quotas::default(),
             startup,
             own_connections,
@@ -183,6 +187,7 @@ impl Server {
             self.refresh_users();
             self.tick_migration();
             self.tick_clients();
+            self.event_cache.clear();
             drift::log_changes(self);
             (self.global.config.purge_thread)();
         }
