@@ -115,6 +115,11 @@ const ALL: [fn(&mut Sweep<'_>) -> Section; 11] = [
     space::section,
 ];
 
+/// Returns the number of runs that [`run_all`] makes.
+pub const fn run_count(quick: bool) -> u64 {
+    if quick { 356 } else { 613 }
+}
+
 /// Runs all sweeps on `jobs` threads, whose number does not change the results. With `quick`, most sweeps have fewer
 /// settings or shorter runs.
 ///
@@ -166,6 +171,7 @@ pub fn run_all(
         .into_inner()
         .unwrap_or_else(PoisonError::into_inner)
         .0;
+    debug_assert!(interrupted || runs == run_count(quick), "{runs} runs");
     Study {
         sections,
         checks: checks.concat(),

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use quipu_study::plot::{Axes, Line, lines};
 use quipu_study::report::{files, text};
-use quipu_study::sweep::run_all;
+use quipu_study::sweep::{run_all, run_count};
 use quipu_study::table::{Cell, Table};
 
 /// `cargo xtask test study` checks that the committed report is the one that `quipu compare` writes.
@@ -26,6 +26,7 @@ fn the_committed_report_is_complete_and_self_contained() {
         !markdown.contains("NaN") && !markdown.contains("not measured"),
         "{markdown}"
     );
+    assert!(markdown.contains(&format!("The {} runs", run_count(false))));
     // A law is the cost model's formula for one mechanism. The report explains each prediction that is far off.
     assert!(
         !markdown.contains("not explained"),

@@ -12,11 +12,11 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use quipu_harness::report::store::check_directory;
 use quipu_study::report;
-use quipu_study::sweep::run_all;
+use quipu_study::sweep::{run_all, run_count};
 
 use crate::exit::{Exit, Status};
 use crate::interrupt;
-use crate::terminal::{ProgressLine, eprint_line, print_line};
+use crate::terminal::{StepProgress, eprint_line, print_line};
 
 /// Compare CRDTs with optimistic updates, locks, leaders and quorums.
 ///
@@ -85,13 +85,17 @@ impl CompareCommand {
         }
 
         interrupt::listen();
-        let mut line = ProgressLine::new();
+        let total = run_count(self.quick);
+        eprint_line(format!(
+            "Simulating {total} runs. Quipu's repository has the finished report: {COMMITTED_REPORT}"
+        ));
+        let progress = StepProgress::new(total);
         let jobs = std::thread::available_parallelism().map_or(1, usize::from);
         let study = run_all(self.quick, jobs, &mut |run, what| {
-            line.update(|| format!("run {run}, {what}"));
+            progress.update(run, || what.to_owned());
             interrupt::break_if_requested()
         });
-        line.finish();
+        progress.finish();
 
         match self.out {
             _ if study.sections.is_empty() => {
@@ -123,6 +127,8 @@ impl CompareCommand {
         Ok(interrupt::status_or(Status::Passed))
     }
 }
+
+const COMMITTED_REPORT: &str = "crates/quipu-study/report/README.md";
 
 /// A subdirectory by which an output directory of this command is recognized.
 const MARKER_DIR: &str = "csv";
