@@ -96,6 +96,7 @@ impl AnalyzeCommand {
             names: Vec::new(),
             is_virtual: recorded.is_virtual,
             has_logs: true,
+            keeps_trace: true,
         };
 
         let checked = recorded.check();

@@ -1,5 +1,6 @@
 //! The report of a run, shared by all commands that run tests: files, page, summary and exit code.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use quipu_harness::cause::story::{self, Sentence};
@@ -7,7 +8,7 @@ use quipu_harness::check::{Checked, Validity};
 use quipu_harness::history::{MistakeKind, Options, Run};
 use quipu_harness::report::catalog::{self, Catalog};
 use quipu_harness::report::page::{self, PageData, RunLabels};
-use quipu_harness::report::store::RunDirectory;
+use quipu_harness::report::store::{RunDirectory, StoreError};
 use quipu_harness::report::{edn, results, summary};
 use quipu_harness::run::saved::{self, SavedRun};
 use quipu_lessons::grade::challenge::Outcome;
@@ -31,6 +32,8 @@ pub(crate) struct Labels {
     pub is_virtual: bool,
     /// True if the nodes have written their own logs. Otherwise the report writes logs from the trace.
     pub has_logs: bool,
+    /// True if the messages and logs are written even for a run that passes.
+    pub keeps_trace: bool,
 }
 
 impl Labels {
@@ -47,6 +50,7 @@ impl Labels {
             seed: Some(options.seed),
             is_virtual,
             has_logs: !is_virtual,
+            keeps_trace: true,
         }
     }
 
@@ -195,14 +199,7 @@ impl RunReport<'_> {
         dir.write("results.json", &results).map_err(Exit::crash)?;
 
         dir.write_history(run).map_err(Exit::crash)?;
-        let has_events = !run.trace.is_empty() || !run.step_stderr.is_empty();
-        if !labels.has_logs && has_events {
-            dir.write_node_logs(run, options.node_count)
-                .map_err(Exit::crash)?;
-        }
-        if !run.trace.is_empty() {
-            dir.write_messages(run).map_err(Exit::crash)?;
-        }
+        self.write_trace().map_err(Exit::crash)?;
         if let Some(saved) = self.saved {
             dir.write(saved::FILE_NAME, &saved.to_text())
                 .map_err(Exit::crash)?;
@@ -237,6 +234,29 @@ impl RunReport<'_> {
             catalog.end(dir.path()).map_err(Exit::crash)?;
         }
         Ok(WrittenReport { results, sentences })
+    }
+
+    /// Writes the messages and the logs of the nodes, or removes those of an earlier run.
+    fn write_trace(&self) -> Result<(), StoreError> {
+        let Self { run, dir, .. } = *self;
+        if !self.keeps_trace() {
+            let _ = fs::remove_file(dir.path().join("messages.jsonl"));
+            let _ = fs::remove_dir_all(dir.node_logs());
+            return RunDirectory::claim(dir.path());
+        }
+
+        let has_events = !run.trace.is_empty() || !run.step_stderr.is_empty();
+        if !self.labels.has_logs && has_events {
+            dir.write_node_logs(run, self.options.node_count)?;
+        }
+        if !run.trace.is_empty() {
+            dir.write_messages(run)?;
+        }
+        Ok(())
+    }
+
+    fn keeps_trace(&self) -> bool {
+        self.labels.keeps_trace || self.status() != Status::Passed
     }
 
     fn print_summary(&self) {
@@ -318,7 +338,7 @@ impl RunReport<'_> {
 
     /// Returns the files that the summary lists. A history from `quipu analyze` has no trace, and so fewer files.
     fn file_names(&self) -> Vec<String> {
-        let traced = if self.run.trace.is_empty() {
+        let traced = if self.run.trace.is_empty() || !self.keeps_trace() {
             &[][..]
         } else {
             &["messages.jsonl", "node-logs/"]

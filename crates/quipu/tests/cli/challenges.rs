@@ -51,6 +51,18 @@ fn the_solution_runs_by_default_and_passes() {
 }
 
 #[test]
+fn a_passing_built_in_node_leaves_its_trace_to_a_replay() {
+    let dir = TempDir::new();
+    assert_eq!(dir.quipu("challenge 1 --seed 1").code, Some(0));
+    for file in ["messages.jsonl", "node-logs/n0.log"] {
+        assert!(!dir.path("store/latest").join(file).exists(), "{file}");
+    }
+
+    assert_eq!(dir.quipu("replay store/latest --out run").code, Some(0));
+    assert!(dir.read("run/messages.jsonl").contains("echo"));
+}
+
+#[test]
 #[ignore = "slow: long simulation"]
 fn a_missed_goal_fails_the_challenge_and_stays_in_the_list() {
     let dir = TempDir::new();

@@ -101,7 +101,7 @@ impl Runner for Session<'_> {
         };
 
         let CompletedTest {
-            labels,
+            mut labels,
             run,
             checked,
             saved,
@@ -119,6 +119,8 @@ impl Runner for Session<'_> {
                 job.signals.as_deref(),
             )?,
         };
+        // `quipu replay` can write the trace of a built-in node at any time.
+        labels.keeps_trace = labels.has_logs || saved.is_none();
         Ok((
             run,
             checked,
