@@ -80,13 +80,9 @@ Tasks:
                   Measure every result of bench/README.md, and write it there with the commit and the machine (over an
                   hour, on an idle machine); TEXT selects results by a part of their command
   bench challenge Measure the time until the verdict on right and wrong counters (about 3 minutes)
-  bench harness   Measure the simulator, the harness and the counter against their targets (about 4 minutes)
   bench crdt      Measure quipu-crdt beside its peers (about 10 minutes); `bench crdt --help` lists the options
-  bench server    Measure `quipu serve` beside Redis and Valkey, in the same run (over an hour); `bench server --help`
+  bench server    Measure `quipu serve` beside Valkey, in the same run (about half an hour); `bench server --help`
                   lists its parts and options
-  bench pauses [PART]
-                  Measure how long a client waits beside long commands of others, and the same with Redis (about 5 minutes);
-                  PART selects rows by a part of their name
   growth          Print how the costs of quipu-crdt grow when the input doubles; fail if one grows faster than documented
   fuzz [SECONDS]  Search for inputs that break a decoder, 60 seconds for each target; then minimize the corpus.
                   `fuzz --unpack` makes files of the corpus, and `fuzz --pack` minimizes and packs them again
@@ -134,7 +130,7 @@ Examples:
   cargo xtask setup && cargo xtask test All tests
   cargo xtask check                     Before a commit
   cargo xtask test determinism          After a change to the simulator
-  cargo xtask bench harness             On a quiet machine
+  cargo xtask bench server single       On a quiet machine
   cargo xtask bench crdt --quick        A first overview: under 2 minutes once it is built
   cargo xtask growth                    After a change to a data type
   cargo xtask fuzz 600                  After a change to a decoder

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::measurement::{Row, Target, machine, report};
+use crate::measurement::{Row, machine, report};
 
 const SOURCES: &str = "crates/quipu/tests/cli/foreign_counters";
 
@@ -36,15 +36,10 @@ pub(crate) fn measure(root: &Path) -> Result<String> {
 
         let refusals = [seconds(mistake)?, seconds(mistake)?, seconds(mistake)?];
         let name = format!("{language}: a wrong counter is refused");
-        rows.push(Row::new(name, &refusals, "s", Target::AtMost(3.0)));
+        rows.push(Row::new(name, &refusals, "s", 3.0));
 
         let name = format!("{language}: a correct counter passes");
-        rows.push(Row::new(
-            name,
-            &[seconds(NO_MISTAKE)?],
-            "s",
-            Target::AtMost(35.0),
-        ));
+        rows.push(Row::new(name, &[seconds(NO_MISTAKE)?], "s", 35.0));
     }
 
     report(&rows)

@@ -1,4 +1,4 @@
-//! Benchmarks of the programs `quipu` and `maelstrom-counter`, measured from outside.
+//! Benchmarks of the program `quipu`, measured from outside.
 //!
 //! ```sh
 //! cargo xtask bench server valkey --only GET
@@ -10,9 +10,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`challenge`] | the time until the verdict on a counter |
-//! | [`harness`] | the simulator, the harness and the counter |
-//! | [`server`] | `quipu serve` beside Redis and Valkey |
-//! | [`pauses`] | the wait of a client beside long commands of others |
+//! | [`server`] | `quipu serve` beside Valkey |
 //! | [`results`] | writing the published results into `bench/README.md` |
 //! | [`measurement`] | the result table and CPU timers |
 
@@ -24,9 +22,7 @@
 )]
 
 mod challenge;
-mod harness;
 mod measurement;
-mod pauses;
 mod results;
 mod server;
 
@@ -40,9 +36,6 @@ use measurement::MissedTargets;
 /// A benchmark with its options.
 enum Benchmark<'a> {
     Challenge,
-    Harness,
-    /// The field is a part of the names of the selected rows.
-    Pauses(Option<&'a str>),
     /// The field has parts of the selected commands.
     Results(Vec<&'a str>),
     Server(server::Options),
@@ -53,10 +46,7 @@ impl<'a> Benchmark<'a> {
     fn parse(root: &Path, args: &[&'a str]) -> Result<Self> {
         Ok(match args {
             ["challenge"] => Self::Challenge,
-            ["harness"] => Self::Harness,
             ["results", filters @ ..] => Self::Results(filters.to_vec()),
-            ["pauses"] => Self::Pauses(None),
-            ["pauses", part] => Self::Pauses(Some(part)),
             ["server", rest @ ..] if rest.contains(&"--help") || rest.contains(&"-h") => {
                 Self::ServerHelp
             }
@@ -76,8 +66,6 @@ impl<'a> Benchmark<'a> {
     fn needs(&self) -> Vec<&'static str> {
         match self {
             Self::Challenge => vec!["go", "javascript", "python", "release-build"],
-            Self::Harness => vec!["release-build", "checkers-build"],
-            Self::Pauses(_) => vec!["redis", "taskset", "release-build"],
             Self::Server(options) => options.needs(),
             Self::Results(_) | Self::ServerHelp => Vec::new(),
         }
@@ -87,8 +75,6 @@ impl<'a> Benchmark<'a> {
     fn run(&self, root: &Path) -> Result<String> {
         match self {
             Self::Challenge => challenge::measure(root),
-            Self::Harness => harness::measure(root),
-            Self::Pauses(part) => pauses::measure(root, *part),
             Self::Results(filters) => results::update(root, filters),
             Self::Server(options) => server::run(options),
             Self::ServerHelp => Ok(server::HELP.trim_end().to_owned()),

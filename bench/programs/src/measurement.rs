@@ -13,21 +13,13 @@ pub(crate) struct Row {
     lowest: f64,
     highest: f64,
     unit: &'static str,
-    target: Target,
-}
-
-/// The target of a measurement.
-#[derive(Clone, Copy)]
-pub(crate) enum Target {
-    /// The value is shown only for comparison.
-    None,
-    AtMost(f64),
-    AtLeast(f64),
+    /// The highest median that meets the target.
+    target: f64,
 }
 
 impl Row {
     /// Summarizes `samples`, which must not be empty.
-    pub(crate) fn new(name: String, samples: &[f64], unit: &'static str, target: Target) -> Self {
+    pub(crate) fn new(name: String, samples: &[f64], unit: &'static str, target: f64) -> Self {
         let mut sorted = samples.to_vec();
         sorted.sort_unstable_by(f64::total_cmp);
         Self {
@@ -40,13 +32,8 @@ impl Row {
         }
     }
 
-    /// Returns true if the median meets the target, or if there is no target.
-    pub(crate) fn is_met(&self) -> bool {
-        match self.target {
-            Target::None => true,
-            Target::AtMost(limit) => self.median <= limit,
-            Target::AtLeast(limit) => self.median >= limit,
-        }
+    fn is_met(&self) -> bool {
+        self.median <= self.target
     }
 }
 
@@ -77,27 +64,16 @@ pub(crate) fn report(rows: &[Row]) -> Result<String> {
 }
 
 /// Formats the rows as a Markdown table.
-pub(crate) fn table(rows: &[Row]) -> String {
+fn table(rows: &[Row]) -> String {
     let mut table = String::from(
         "| what | median | lowest to highest | target | met |\n|---|---|---|---|---|\n",
     );
     for row in rows {
-        let digits = if row.median >= 1000.0 { 0 } else { 2 };
-        let target = match row.target {
-            Target::None => String::new(),
-            Target::AtMost(limit) => format!("at most {limit}"),
-            Target::AtLeast(limit) => format!("at least {limit}"),
-        };
-        let met = match row.target {
-            Target::None => "",
-            _ if row.is_met() => "yes",
-            _ => "NO",
-        };
-
+        let met = if row.is_met() { "yes" } else { "NO" };
         let _ = writeln!(
             table,
-            "| {} | {:.digits$} {} | {:.digits$} to {:.digits$} | {target} | {met} |",
-            row.name, row.median, row.unit, row.lowest, row.highest,
+            "| {} | {:.2} {} | {:.2} to {:.2} | at most {} | {met} |",
+            row.name, row.median, row.unit, row.lowest, row.highest, row.target,
         );
     }
     table

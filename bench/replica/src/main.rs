@@ -1,10 +1,7 @@
-//! Measures durable updates beside `SQLite`, and the cost of exchanges and of large states. The files go into the current
+//! Measures durable updates beside `SQLite`, and the cost of exchanges. The files go into the current
 //! directory, because the temporary one may be in memory.
 //!
-//! The argument `updates` or `exchanges` selects one of the first two tables. `large` and `deploys` print further ones.
-
-mod deploys;
-mod large;
+//! The argument `updates` or `exchanges` selects one of the two tables.
 
 use std::path::Path;
 use std::sync::Mutex;
@@ -28,9 +25,6 @@ type Likes = Replica<PnCounterMap<String>>;
 
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    if let [role, directory] = &arguments[..] {
-        return large::run_child(role, Path::new(directory));
-    }
     let is_chosen = |table| arguments.first().is_none_or(|chosen| chosen == table);
 
     if is_chosen("updates") {
@@ -46,19 +40,6 @@ fn main() -> Result<()> {
         println!("\n| exchange | time | bytes, both ways |");
         println!("|---|---|---|");
         SIZES.into_iter().try_for_each(measure_exchanges)?;
-    }
-
-    if arguments == ["large"] {
-        println!("\n| large states | result |");
-        println!("|---|---|");
-        large::measure_new_peer()?;
-        large::measure_updates()?;
-    }
-
-    if arguments == ["deploys"] {
-        println!("\n| deploys | result |");
-        println!("|---|---|");
-        deploys::measure()?;
     }
     Ok(())
 }

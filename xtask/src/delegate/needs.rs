@@ -5,7 +5,6 @@ use std::path::Path;
 use anyhow::{Result, bail};
 
 use crate::ci::{build_quipu, build_release};
-use crate::command::{cargo, run};
 use crate::tools::{self, GO, NODE, NPM, PYTHON, Tool};
 
 const RUBY_PACKAGES: &str =
@@ -35,21 +34,13 @@ pub(super) fn provide(root: &Path, names: &str) -> Result<()> {
                 Tool::Debian("h2load", "nghttp2-client"),
             ]),
             "taskset" => needed.push(Tool::Debian("taskset", "util-linux")),
-            "valgrind" => needed.push(Tool::Debian("valgrind", "valgrind")),
             "valkey" => needed.push(Tool::Conda("valkey-server")),
             "debug-build" => builds.push(build_quipu),
             "release-build" => builds.push(build_release),
-            "checkers-build" => builds.push(build_checkers),
             _ => bail!("a task needs `{name}`, which {} does not list", file!()),
         }
     }
 
     tools::ensure(root, &needed)?;
     builds.iter().try_for_each(|build| build(root))
-}
-
-/// Builds the example that measures the checkers of histories.
-fn build_checkers(root: &Path) -> Result<()> {
-    let example = ["--package=quipu-histories", "--example=speed"];
-    run(cargo(root).args(["build", "--release"]).args(example))
 }

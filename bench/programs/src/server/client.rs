@@ -12,14 +12,14 @@ const BATCH: usize = 1000;
 const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// A reply, flattened to its strings and numbers. Nulls are dropped.
-pub(crate) type Reply = Vec<Vec<u8>>;
+pub(super) type Reply = Vec<Vec<u8>>;
 
 /// A client that sends commands in batches. An error reply becomes an `Err`.
-pub(crate) struct Client(quipu_testkit::Client);
+pub(super) struct Client(quipu_testkit::Client);
 
 impl Client {
     /// Connects to a port on this machine.
-    pub(crate) fn new(port: u16) -> Result<Self> {
+    pub(super) fn new(port: u16) -> Result<Self> {
         let client = quipu_testkit::Client::try_connect(port);
         let mut client = client.with_context(|| format!("cannot connect to port {port}"))?;
         client.set_timeout(TIMEOUT);
@@ -27,13 +27,13 @@ impl Client {
     }
 
     /// Sends one command, and returns its reply.
-    pub(crate) fn call(&mut self, args: &[impl AsRef<[u8]>]) -> Result<Reply> {
+    pub(super) fn call(&mut self, args: &[impl AsRef<[u8]>]) -> Result<Reply> {
         let reply = self.0.try_send(&[args]).and_then(|()| self.read());
         reply.with_context(|| format!("{} failed", String::from_utf8_lossy(args[0].as_ref())))
     }
 
     /// Sends commands in batches, and passes each reply to `on_reply`.
-    pub(crate) fn pipeline(
+    pub(super) fn pipeline(
         &mut self,
         commands: impl IntoIterator<Item = Vec<String>>,
         mut on_reply: impl FnMut(Reply),
@@ -51,7 +51,7 @@ impl Client {
     }
 
     /// Sends commands in batches, and waits for all replies.
-    pub(crate) fn send(&mut self, commands: impl IntoIterator<Item = Vec<String>>) -> Result<()> {
+    pub(super) fn send(&mut self, commands: impl IntoIterator<Item = Vec<String>>) -> Result<()> {
         self.pipeline(commands, drop)
     }
 

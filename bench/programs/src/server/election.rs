@@ -1,15 +1,12 @@
-//! The benchmarks `decisions` and `plain`: the cost of an elected home, compared with a fixed one.
+//! The benchmark `decisions`: the cost of an elected home, compared with a fixed one.
 //!
 //! Each cluster has three sites. The first site is the home, and runs on the first core. The other sites share the
 //! second core with `redis-benchmark`.
 
-use std::fs;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Result, anyhow, bail};
 use quipu_testkit::Proxy;
 
 use super::client::Client;
@@ -24,16 +21,6 @@ const DEPTH: u32 = 100;
 
 /// The approximate duration of each measurement of decisions.
 const SPAN: Duration = Duration::from_millis(800);
-
-/// The maximum CPU time for a plain write at an elected home, as a multiple of its CPU time at a fixed home.
-const MAX_CPU_RATIO: f64 = 1.02;
-
-/// The CPU time of a cluster: in seconds, or as a multiple of another cluster's.
-struct CpuTimes {
-    home: f64,
-    /// All sites together, including the home.
-    all: f64,
-}
 
 /// The results of one round of decisions.
 struct DecisionRound {
@@ -54,13 +41,12 @@ struct Sites {
 }
 
 impl Sites {
-    /// Starts the sites, and waits until the first one is the home. `wrapper` is a program that runs the first site.
+    /// Starts the sites, and waits until the first one is the home.
     fn start(
         options: &Options,
         directory: &Path,
         is_elected: bool,
         round_trip_ms: u64,
-        wrapper: &[&str],
     ) -> Result<Self> {
         let program = options.program().display().to_string();
         let mut servers = Vec::new();
@@ -72,17 +58,12 @@ impl Sites {
             let data = data.display().to_string();
             let is_first = servers.is_empty();
 
-            let mut args = [if is_first { wrapper } else { &[] }, &[&program, "serve"]].concat();
-            args.extend(["--site", name, "--data", &data]);
+            let mut args = vec![&*program, "serve", "--site", name, "--data", &data];
             args.extend(["--consistency", "decisions", "--fsync", "everysec"]);
             if !is_first {
                 args.extend(["--peer", &home_address]);
             } else if !is_elected {
                 args.extend(["--failover", "no"]);
-            }
-            // A home that runs under the wrapper is slow, and must not lose its leadership for that.
-            if !wrapper.is_empty() {
-                args.extend(["--failover-after", "10000"]);
             }
 
             // The threads of a proxy end with this process.
@@ -123,23 +104,10 @@ impl Sites {
     fn home(&self) -> &Server {
         &self.servers[0]
     }
-
-    /// Returns the CPU time that the sites have used so far.
-    fn cpu_seconds(&self) -> Result<CpuTimes> {
-        let each = self
-            .servers
-            .iter()
-            .map(Server::cpu_seconds)
-            .collect::<Result<Vec<_>>>()?;
-        Ok(CpuTimes {
-            home: each[0],
-            all: each.iter().sum(),
-        })
-    }
 }
 
 /// Measures the latency and the throughput of `SET NX PX`, and prints them. They have no targets to miss.
-pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>> {
+pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     let columns = [
         "home, round trip, client",
         "one decision",
@@ -165,7 +133,6 @@ pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>> {
             &options.clean_directory(),
             is_elected,
             round_trip_ms,
-            &[],
         )?;
         for (name, site) in names
             .iter()
@@ -176,7 +143,7 @@ pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>> {
                 measure_round(&sites, site)
                     .and_then(|cells| sites.wait_for_sync(is_elected).map(|()| cells))
             };
-            let rounds = (0..options.rounds(3))
+            let rounds = (0..options.rounds())
                 .map(round)
                 .collect::<Result<Vec<_>>>()?;
 
@@ -282,164 +249,6 @@ fn format_rate(rate: f64) -> String {
             format!("{thousands_digit},{hundreds_digit}00/s")
         }
         _ => format!("{}/s", format_thousands(rate)),
-    }
-}
-
-/// A row of the table of plain writes.
-struct PlainWrites {
-    name: &'static str,
-    args: &'static [&'static str],
-    /// True if another client takes locks meanwhile, so that the home keeps a speculative store.
-    has_decisions: bool,
-}
-
-const PLAIN_WRITES: [PlainWrites; 3] = [
-    PlainWrites {
-        name: "`SET`",
-        args: &["set", "k:__rand_int__", "value"],
-        has_decisions: false,
-    },
-    PlainWrites {
-        name: "`INCR`",
-        args: &["incr", "n:__rand_int__"],
-        has_decisions: false,
-    },
-    PlainWrites {
-        name: "`INCR` beside locks",
-        args: &["incr", "n:__rand_int__"],
-        has_decisions: true,
-    },
-];
-
-/// Measures the CPU time and the instructions of plain writes with an elected home, relative to a fixed home.
-/// Prints them, and returns the missed targets.
-pub(super) fn measure_plain_writes(options: &Options) -> Result<Vec<String>> {
-    let rows: Vec<_> = PLAIN_WRITES
-        .iter()
-        .filter(|row| options.is_selected(row.name))
-        .collect();
-    if rows.is_empty() {
-        bail!(NO_ROW);
-    }
-
-    let mut table = Table::new(
-        "Plain writes at pipeline 16 with an elected home, as multiples of a fixed home.",
-        &[
-            "command",
-            "CPU time of the home",
-            "CPU time of all sites",
-            "instructions of the home",
-        ],
-    );
-    for row in rows {
-        let rounds = row.cpu_ratios(options)?;
-        let pairs: Vec<_> = rounds.iter().map(|round| [round.home, round.all]).collect();
-        eprintln!(
-            "  {}: CPU times of the home and of all sites {pairs:.3?}",
-            row.name
-        );
-        let home = median(rounds.iter().map(|round| round.home));
-        let all = median(rounds.iter().map(|round| round.all));
-
-        let fixed = row.instructions(options, false)?;
-        let elected = row.instructions(options, true)?;
-        eprintln!(
-            "  instructions per command: {fixed:.0} with a fixed home, {elected:.0} with an elected one"
-        );
-
-        // The CPU time of a row with locks includes the time for the locks, so the target does not apply.
-        let is_met = home < MAX_CPU_RATIO || row.has_decisions;
-        let mut cells =
-            vec![table.checked_cell(&format!("CPU time of {}", row.name), home, is_met)];
-        cells.extend([all, elected / fixed].map(|ratio| format!("{ratio:.2}")));
-        table.add(row.name, &cells);
-    }
-    Ok(table.finish())
-}
-
-impl PlainWrites {
-    /// Returns the CPU times of each round with an elected home, divided by those with a fixed home.
-    ///
-    /// Both clusters run at the same time, because the machine's speed varies by more than the difference between them.
-    /// Each round starts new clusters.
-    fn cpu_ratios(&self, options: &Options) -> Result<Vec<CpuTimes>> {
-        let measure = |sites: &Sites, is_elected| {
-            let before = sites.cpu_seconds()?;
-            self.run(sites, options.scaled(1_000_000), Duration::from_millis(10))?;
-            sites.wait_for_sync(is_elected)?;
-            let after = sites.cpu_seconds()?;
-            anyhow::Ok(CpuTimes {
-                home: after.home - before.home,
-                all: after.all - before.all,
-            })
-        };
-
-        let round = |_| {
-            let directory = options.clean_directory();
-            let start = |is_elected| Sites::start(options, &directory, is_elected, 0, &[]);
-            let clusters = [start(false)?, start(true)?];
-            thread::scope(|scope| {
-                let fixed = scope.spawn(|| measure(&clusters[0], false));
-                let elected = measure(&clusters[1], true)?;
-                let fixed = fixed
-                    .join()
-                    .map_err(|_| anyhow!("a measurement has panicked"))??;
-                Ok(CpuTimes {
-                    home: elected.home / fixed.home,
-                    all: elected.all / fixed.all,
-                })
-            })
-        };
-        (0..options.rounds(9)).map(round).collect()
-    }
-
-    /// Returns the home's instructions per command, as counted by Valgrind. The count includes the server's startup.
-    ///
-    /// Valgrind slows the server down, so timer-driven work is overrepresented several times.
-    fn instructions(&self, options: &Options, is_elected: bool) -> Result<f64> {
-        let directory = options.clean_directory();
-        let file = directory.join("instructions");
-        let output = format!("--cachegrind-out-file={}", file.display());
-        let valgrind = ["valgrind", "--tool=cachegrind", "--cache-sim=no", &output];
-        let sites = Sites::start(options, &directory, is_elected, 0, &valgrind)?;
-
-        let requests = options.scaled(500_000);
-        // The server is about ten times slower under Valgrind, so the pause between locks is ten times longer.
-        self.run(&sites, requests, Duration::from_millis(100))?;
-        sites.wait_for_sync(is_elected)?;
-        sites.servers[0].shut_down()?;
-
-        let counts = fs::read_to_string(&file).unwrap_or_default();
-        let total = counts
-            .lines()
-            .find_map(|line| line.strip_prefix("summary: ")?.parse::<f64>().ok());
-        total
-            .map(|total| total / f64::from(requests))
-            .context("Valgrind has written no count")
-    }
-
-    /// Sends the writes to the home. If the row has locks, another client takes one after each `pause`.
-    fn run(&self, sites: &Sites, requests: u32, pause: Duration) -> Result<()> {
-        let port = sites.home().port;
-        let is_over = AtomicBool::new(!self.has_decisions);
-
-        thread::scope(|scope| {
-            let locks = scope.spawn(|| {
-                let mut client = Client::new(port)?;
-                while !is_over.load(Ordering::Relaxed) {
-                    client.call(&["SET", "lock", "v", "NX", "PX", "5"])?;
-                    thread::sleep(pause);
-                }
-                Ok(())
-            });
-
-            let rate = sites.home().benchmark(Load::new(16, requests), self.args);
-            is_over.store(true, Ordering::Relaxed);
-            locks
-                .join()
-                .unwrap_or_else(|_| Err(anyhow!("the client of the locks has panicked")))?;
-            rate.map(drop)
-        })
     }
 }
 

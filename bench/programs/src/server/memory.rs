@@ -1,4 +1,4 @@
-//! The benchmark `memory`: the resident bytes for each key, compared with Valkey.
+//! The benchmark `memory`: the bytes for each small key and for each entry of a large collection, compared with Valkey.
 //!
 //! Each measurement has fresh servers. Quipu runs as two linked sites, and Valkey alone and without a log. The keys are
 //! created at the first site, and then updated either there or at the second, which makes it a second writer.
@@ -46,6 +46,23 @@ const MORE_SHAPES: [Shape; 3] = [
     },
 ];
 
+const ENTRIES: u32 = 100_000;
+
+/// The number of entries that stay when a collection is drained.
+const KEPT: u32 = 50;
+
+/// The entries of large collections, with the commands that add and remove one.
+const COLLECTIONS: [[&str; 3]; 4] = [
+    ["field of a hash", "HSET large f# value", "HDEL large f#"],
+    [
+        "field with a TTL",
+        "HSETEX large EX 3600 FIELDS 1 f# value",
+        "HDEL large f#",
+    ],
+    ["member of a set", "SADD large m#", "SREM large m#"],
+    ["member of a sorted set", "ZADD large # m#", "ZREM large m#"],
+];
+
 /// Measures the selected keys, and prints the results. Returns the missed targets.
 pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     let is_selected = |shape: &&Shape| options.is_selected(shape.name);
@@ -86,7 +103,43 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
     for shape in MORE_SHAPES.iter().filter(is_selected) {
         add_row(options, shape, &mut table)?;
     }
-    Ok(table.finish())
+
+    let missed = table.finish();
+    if options.only.is_empty() {
+        measure_collections(options)?;
+    }
+    Ok(missed)
+}
+
+/// Prints the `MEMORY USAGE` of large collections, before and after most entries are removed.
+fn measure_collections(options: &Options) -> Result<()> {
+    let directory = options.clean_directory();
+    let valkey = start_valkey(options, &directory, "valkey", "0", &["--appendonly", "no"])?;
+    let [quipu, _other] = start_quipu_pair(options, &directory, "everysec")?;
+    let servers = [&valkey, &quipu];
+
+    let entries = options.scaled(ENTRIES);
+    let drained = format!("Valkey, all {KEPT} that remain");
+    let mut table = Table::new(
+        &format!("Bytes in a collection of {entries} entries:"),
+        &["entry", "Valkey, each", "Quipu", &drained, "Quipu"],
+    );
+    for [name, add, remove] in COLLECTIONS {
+        let mut cells = Vec::new();
+        for (command, count, divisor) in [(add, entries, entries), (remove, entries - KEPT, 1)] {
+            for server in servers {
+                fill(server, command, count)?;
+                let bytes = server.number(&["MEMORY", "USAGE", "large", "SAMPLES", "0"])?;
+                cells.push(format!("{:.0}", bytes / f64::from(divisor)));
+            }
+        }
+        table.add(name, &cells);
+        for server in servers {
+            server.query(&["DEL", "large"])?;
+        }
+    }
+    table.finish();
+    Ok(())
 }
 
 /// Measures one shape. Returns Quipu's memory with one and two writers, as multiples of Valkey's.

@@ -1,25 +1,20 @@
-//! `cargo xtask bench server`: measures `quipu serve` beside Redis and Valkey, in the same run.
+//! `cargo xtask bench server`: measures `quipu serve` beside Valkey, in the same run.
 //!
 //! Servers run on the first core. Their replicas and `redis-benchmark` share the second. Each round measures the
 //! servers in turn, and results are compared within a round, so that a temporary slowdown of the machine affects both.
 //! Tables go to stdout, and progress to stderr.
 //!
-//! - `valkey.rs`, `memory.rs`, `scale.rs`, `latency/`, `lua.rs`, `large.rs`, `election.rs`,
-//!   `counting.rs`, `views.rs`, `strong/`: the parts, each of which prints a table.
+//! - `single.rs`, `strong/`, `valkey.rs`, `memory.rs`, `views.rs`, `election.rs`: the parts, each of which prints a table.
 //! - `servers.rs`: the processes. `client.rs`: a connection to one of them. `shapes.rs`: typical keys.
 //! - `closed_loop.rs`: a load generator that takes less CPU time than `redis-benchmark`.
 
 mod client;
 mod closed_loop;
-mod counting;
 mod election;
-mod large;
-mod latency;
-mod lua;
 mod memory;
-mod scale;
 mod servers;
 mod shapes;
+mod single;
 mod strong;
 mod valkey;
 mod views;
@@ -29,45 +24,34 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, anyhow, bail};
 use quipu_testkit::{scratch_dir, tool};
 
-pub(crate) use client::Client;
-pub(crate) use servers::{Server, start_quipu, start_redis};
-
 use crate::measurement::{MissedTargets, machine};
 
 pub(crate) const HELP: &str = "\
-Measure `quipu serve` beside Redis and Valkey. Use a quiet machine with two cores.
+Measure `quipu serve` beside Valkey. Use a quiet machine with two cores.
 
 Usage: cargo xtask bench server [PART]... [OPTIONS]
 
-Parts (default: all, over an hour):
-  valkey     21 workloads beside Valkey, both with a replica and a sync each second
-  strong     Strong keys at three sites, with TLS and users, beside Valkey and etcd
-  memory     Resident bytes of counters, rate limits, sessions, carts and other small keys, beside Valkey
-  counting   Memory of leaderboards, HyperLogLogs and windows with three writers; CPU time of PFCOUNT, BITCOUNT and relatives
+Parts (default: all, about half an hour):
+  single     One site with no settings, beside Valkey with the same guarantee
+  strong     Three sites with TLS and users, beside Valkey and etcd
+  valkey     21 workloads of merging keys beside Valkey, both with a replica and a sync each second
+  memory     Bytes of small keys, and of the entries of large collections, beside Valkey
   views      CPU time, memory and link bytes of the recipe for views, beside Valkey; needs 6 GB of memory
-  scale      Filling, restart and join with one and ten million keys, beside Valkey; needs 4 GB of memory
-  latency    p99 and p99.9 latency at a fixed rate beside Valkey, in the steady state and during snapshots of a million keys
-  lua        CPU time of Lua programs that call no command, beside Redis
-  large      Peak memory with one large value, beside Valkey; needs ten times its size on disk
   decisions  Latency and throughput of locks with a fixed and an elected home, at round trips of 0 and 80 ms
-  plain      CPU time and instructions of plain writes with an elected home, as multiples of a fixed one
 
 Options:
   --program FILE   Measure this `quipu` instead of a new release build
   --valkey FILE    Use this `valkey-server` instead of the one on the PATH or from conda-forge
-  --rounds N       Rounds of which the median is shown (default: 3 for valkey, strong, counting, scale and decisions, 9 for plain, otherwise 5)
+  --rounds N       Rounds of which the median is shown (default: 3)
   --only TEXT      Measure only the rows of one part with this text in their name; can be repeated.
                    For valkey, also print the wall time and the CPU times of one command
-  --rate N         Requests per second for latency (default: 20000)
   --views N        Number of views (default: one million, and then ten million)
-  --megabytes N    Size of the large value (default: 512)
-  --quick          Try the command: one round, a twentieth of the requests, 64 MB, and no targets
+  --quick          Try the command: one round, a twentieth of the requests, and no targets
 
 Examples:
   cargo xtask bench server
   cargo xtask bench server valkey --only GET --only script --rounds 5
-  cargo xtask bench server latency --rate 50000
-  cargo xtask bench server large --megabytes 128 --program ~/.cargo/bin/quipu
+  cargo xtask bench server single --program ~/.cargo/bin/quipu
 
 Exit codes: 0 all targets are met, 1 a result was wrong, 2 invalid command line, 3 a target was missed.
 ";
@@ -75,18 +59,13 @@ Exit codes: 0 all targets are met, 1 a result was wrong, 2 invalid command line,
 /// Measures one part, prints its table, and returns the targets that it has missed.
 type Part = fn(&Options) -> Result<Vec<String>>;
 
-const PARTS: [(&str, Part); 11] = [
-    ("valkey", valkey::measure),
+const PARTS: [(&str, Part); 6] = [
+    ("single", single::measure),
     ("strong", strong::measure),
+    ("valkey", valkey::measure),
     ("memory", memory::measure),
-    ("counting", counting::measure),
     ("views", views::measure),
-    ("scale", scale::measure),
-    ("latency", latency::measure),
-    ("lua", lua::measure),
-    ("large", large::measure),
-    ("decisions", election::measure_decisions),
-    ("plain", election::measure_plain_writes),
+    ("decisions", election::measure),
 ];
 
 /// The command line.
@@ -98,9 +77,7 @@ pub(crate) struct Options {
     valkey: Option<PathBuf>,
     rounds: Option<usize>,
     only: Vec<String>,
-    rate: Option<usize>,
     views: Option<u32>,
-    megabytes: Option<usize>,
     is_quick: bool,
 }
 
@@ -120,9 +97,7 @@ impl Options {
             };
             match arg {
                 "--rounds" => options.rounds = Some(count(1000)?),
-                "--rate" => options.rate = Some(count(1_000_000)?),
                 "--views" => options.views = Some(count(100_000_000)?.try_into()?),
-                "--megabytes" => options.megabytes = Some(count(512)?),
                 "--program" => options.program = Some(canonical_path(value()?)?),
                 "--valkey" => options.valkey = Some(canonical_path(value()?)?),
                 "--only" => options.only.push(value()?.to_lowercase()),
@@ -146,20 +121,11 @@ impl Options {
         if self.program.is_none() {
             needs.push("release-build");
         }
-        if self.valkey.is_none()
-            && [
-                "valkey", "strong", "memory", "counting", "views", "scale", "latency", "large",
-            ]
-            .iter()
-            .any(|part| self.has_part(part))
-        {
+        if self.valkey.is_none() && self.parts != ["decisions"] {
             needs.push("valkey");
         }
         if self.has_part("strong") {
             needs.push("etcd");
-        }
-        if self.has_part("plain") {
-            needs.push("valgrind");
         }
         needs
     }
@@ -186,13 +152,12 @@ impl Options {
         scratch_dir(self.root.join("target/xtask/bench-server"))
     }
 
-    /// Returns the number of rounds: that of `--rounds`, 1 for `--quick`, and otherwise `default`.
-    fn rounds(&self, default: usize) -> usize {
-        self.rounds
-            .unwrap_or(if self.is_quick { 1 } else { default })
+    /// Returns the number of rounds: that of `--rounds`, 1 for `--quick`, and otherwise 3.
+    fn rounds(&self) -> usize {
+        self.rounds.unwrap_or(if self.is_quick { 1 } else { 3 })
     }
 
-    /// Returns `default`, scaled down for `--quick`. It can be a number of requests or keys, or a duration.
+    /// Returns `default`, scaled down for `--quick`. It is a number of requests or keys.
     const fn scaled(&self, default: u32) -> u32 {
         if self.is_quick { default / 20 } else { default }
     }

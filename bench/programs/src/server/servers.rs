@@ -15,13 +15,13 @@ use crate::measurement::cpu_times;
 /// The timeout of each wait for a server.
 const TIMEOUT: Duration = Duration::from_mins(4);
 
-/// The timeout of one run of `redis-benchmark`, also against a server under Valgrind.
+/// The timeout of one run of `redis-benchmark`.
 const LOAD_TIMEOUT: Duration = Duration::from_mins(20);
 
 /// A server that is killed when this value is dropped.
-pub(crate) struct Server {
+pub(super) struct Server {
     inner: quipu_testkit::Server,
-    pub(crate) port: u16,
+    pub(super) port: u16,
 }
 
 /// The settings of one run of a load generator.
@@ -74,36 +74,19 @@ impl Server {
         Ok(server)
     }
 
-    pub(super) fn kill(&self) {
-        self.inner.process.kill();
-    }
-
-    /// Kills the server, starts it again, and waits until it has loaded its data.
-    pub(super) fn restart(&mut self) -> Result<()> {
-        self.inner.try_restart()?;
-        self.wait_until_loaded()
-    }
-
     fn wait_until_loaded(&mut self) -> Result<()> {
         self.inner.process.set_timeout(TIMEOUT);
         self.wait_until("answers", || Ok(self.number(&["DBSIZE"]).is_ok()))
     }
 
-    /// Sends `SHUTDOWN NOSAVE NOW`, and waits until the process has exited.
-    pub(super) fn shut_down(&self) -> Result<()> {
-        // The server closes the connection instead of replying.
-        let _ = self.query(&["SHUTDOWN", "NOSAVE", "NOW"]);
-        self.wait_until("shuts down", || Ok(self.inner.process.status().is_some()))
-    }
-
     /// Sends a command on a new connection, and returns the text of its reply. An error reply becomes an `Err`.
-    pub(crate) fn query(&self, args: &[&str]) -> Result<String> {
+    pub(super) fn query(&self, args: &[&str]) -> Result<String> {
         let reply = Client::new(self.port)?.call(args)?;
         Ok(String::from_utf8_lossy(&reply.concat()).into_owned())
     }
 
     /// Sends a command, and parses its reply as a number.
-    pub(crate) fn number(&self, args: &[&str]) -> Result<f64> {
+    pub(super) fn number(&self, args: &[&str]) -> Result<f64> {
         let reply = self.query(args)?;
         parse_number(&reply)
             .with_context(|| format!("`{}` was answered with {reply}", args.join(" ")))
@@ -131,24 +114,11 @@ impl Server {
 
     /// Returns the resident set size in bytes.
     pub(super) fn resident(&self) -> Result<f64> {
-        self.status_bytes("VmRSS:")
-    }
-
-    /// Returns the peak resident set size in bytes, and resets it.
-    pub(super) fn take_peak(&self) -> Result<f64> {
-        let peak = self.status_bytes("VmHWM:")?;
-        // Writing 5 makes Linux reset `VmHWM` to the current size.
-        let file = format!("/proc/{}/clear_refs", self.inner.process.id());
-        fs::write(file, "5").context("cannot reset the peak")?;
-        Ok(peak)
-    }
-
-    fn status_bytes(&self, field: &str) -> Result<f64> {
         let file = format!("/proc/{}/status", self.inner.process.id());
         let status = fs::read_to_string(file).unwrap_or_default();
         let kilobytes = status
             .lines()
-            .find_map(|line| parse_number(line.strip_prefix(field)?.strip_suffix("kB")?));
+            .find_map(|line| parse_number(line.strip_prefix("VmRSS:")?.strip_suffix("kB")?));
         Ok(1024.0 * kilobytes.context("the server has ended")?)
     }
 
@@ -183,7 +153,7 @@ impl Server {
     }
 
     /// Like [`Self::wait_for_replica`], for a server with this many replicas.
-    pub(crate) fn wait_for_replicas(&self, count: usize) -> Result<()> {
+    pub(super) fn wait_for_replicas(&self, count: usize) -> Result<()> {
         let count = count.to_string();
         // `WAIT` covers only what precedes the last write of its own connection.
         let mut client = Client::new(self.port)?;
@@ -194,7 +164,7 @@ impl Server {
     }
 
     /// Polls `condition` until it is true. `what` completes the words "a server that ...".
-    pub(crate) fn wait_until(
+    pub(super) fn wait_until(
         &self,
         what: &str,
         mut condition: impl FnMut() -> Result<bool>,
@@ -278,7 +248,7 @@ pub(super) fn start_quipu_trio(options: &Options, directory: &Path) -> Result<[S
 }
 
 /// Starts `quipu serve` with merging keys and a fixed home, pinned to `cores`, with its data in `directory/SITE`.
-pub(crate) fn start_quipu(
+fn start_quipu(
     program: &Path,
     directory: &Path,
     site: &str,
@@ -296,26 +266,6 @@ pub(crate) fn start_quipu(
     ];
     let merging = ["--consistency", "decisions", "--failover", "no"];
     Server::start(cores, &[&args[..], &merging, extra_args].concat())
-}
-
-/// Starts Redis on the first core, without snapshots. `append_only` is `no`, or `yes` for an AOF that is synced before
-/// each reply.
-pub(crate) fn start_redis(directory: &Path, name: &str, append_only: &str) -> Result<Server> {
-    let data = create_data_dir(directory, name)?;
-    Server::start(
-        "0",
-        &[
-            "redis-server",
-            "--dir",
-            &data,
-            "--save",
-            "",
-            "--appendonly",
-            append_only,
-            "--appendfsync",
-            "always",
-        ],
-    )
 }
 
 /// Starts Valkey, pinned to `cores`, with an AOF that is synced every second.

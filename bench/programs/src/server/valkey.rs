@@ -257,7 +257,7 @@ fn ratios(
         ..load
     };
     let mut rounds = Vec::new();
-    for _ in 0..options.rounds(3) {
+    for _ in 0..options.rounds() {
         rounds.push([
             run(options, &pairs[0], workload, load)?,
             run(options, &pairs[1], workload, load)?,
@@ -313,7 +313,7 @@ fn lightweight_speed(
         anyhow::Ok(per_second)
     };
     let mut ratios = Vec::new();
-    for _ in 0..options.rounds(3) {
+    for _ in 0..options.rounds() {
         ratios.push(per_second(&pairs[0])? / per_second(&pairs[1])?);
     }
     Ok(median(ratios.into_iter()))

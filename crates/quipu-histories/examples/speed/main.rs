@@ -1,6 +1,5 @@
 //! Prints how long the checkers take: `cargo run --release --example speed -p quipu-histories`. An argument after `--`
-//! (`logs`, `transactions` or `registers`) selects one checker. `seconds` prints one figure for each of them, for
-//! `cargo xtask bench harness`.
+//! (`logs`, `transactions` or `registers`) selects one checker.
 
 #![expect(clippy::print_stdout, reason = "the times are the output")]
 #![expect(clippy::disallowed_methods, reason = "the clock measures the checkers")]
@@ -18,9 +17,6 @@ use quipu_histories::{log, register};
 
 fn main() {
     let wanted = std::env::args().nth(1).unwrap_or_default();
-    if wanted == "seconds" {
-        return print_seconds();
-    }
     for (name, time) in [
         ("logs", time_logs as fn()),
         ("transactions", time_transactions),
@@ -30,41 +26,6 @@ fn main() {
             time();
         }
     }
-}
-
-/// Prints the time that each checker takes for an ordinary history.
-fn print_seconds() {
-    let load = registers::Load {
-        operations: 10_000,
-        keys: 100,
-        clients: 10,
-        values: 5,
-        lost: 0.05,
-        seed: 1,
-    };
-    let registers = registers::history(&load);
-    let lists = transactions::history(100_000, 10, 1, <[i64]>::to_vec);
-    let logs = logs::history(100_000, 10, 1, 1);
-    let model = ConsistencyModel::STRICT_SERIALIZABLE;
-
-    let seconds = |check: &dyn Fn() -> usize| {
-        let begin = Instant::now();
-        assert!(check() > 0, "the histories are not empty");
-        begin.elapsed().as_secs_f64()
-    };
-
-    println!(
-        "10,000 operations on 100 registers: {}",
-        seconds(&|| register::check(&registers).len())
-    );
-    println!(
-        "100,000 transactions over lists: {}",
-        seconds(&|| check_lists(&lists, &model).unwrap_or_default().dependencies)
-    );
-    println!(
-        "100,000 log operations: {}",
-        seconds(&|| 1 + log::check(&logs).findings.len())
-    );
 }
 
 fn time_registers() {

@@ -14,7 +14,7 @@ use super::resp::Credentials;
 use crate::server::servers::Load;
 
 #[derive(Clone, Copy)]
-pub(super) enum Operation {
+pub(in crate::server) enum Operation {
     /// A linearizable read.
     Get,
     Put,

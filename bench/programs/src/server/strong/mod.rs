@@ -35,7 +35,7 @@ const SET: &[&str] = &["set", "k:__rand_int__", "value"];
 /// The name of a row, its command, and the same operation of etcd.
 type Workload = (&'static str, &'static [&'static str], Option<Operation>);
 
-const WORKLOADS: [Workload; 5] = [
+pub(super) const WORKLOADS: [Workload; 5] = [
     ("`GET`", &["get", "k:__rand_int__"], Some(Operation::Get)),
     ("`SET`", SET, Some(Operation::Put)),
     ("`INCR`", &["incr", "c:__rand_int__"], None),
@@ -104,7 +104,7 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>> {
                     etcd_rate: operation.map(|it| etcd.load(load, it)).transpose()?,
                 })
             };
-            let rounds: Vec<Round> = (0..options.rounds(3))
+            let rounds: Vec<Round> = (0..options.rounds())
                 .map(run_round)
                 .collect::<Result<_>>()?;
 

@@ -1,7 +1,7 @@
 //! The inner loops of the bitmap commands.
 //!
 //! They have no branches within a block, so they compile to the vector instructions that every CPU of the target has:
-//! SSE2 or NEON. `cargo xtask bench server counting` shows whether that still holds after a change.
+//! SSE2 or NEON.
 
 /// The number of 64-bit words that [`count_ones`] adds side by side.
 const LANES: usize = 4;
