@@ -98,7 +98,7 @@ spec:
             httpGet: { path: /health, port: metrics }
             timeoutSeconds: 5
             failureThreshold: 12
-          # A site without a majority stays in the service, because its local keys work. If your clients use only strong
+          # A site without a majority stays in the service, because its merging keys work. If your clients use only strong
           # keys, `/ready?needs=home` sends them to the other sites.
           readinessProbe:
             httpGet: { path: /ready, port: metrics }

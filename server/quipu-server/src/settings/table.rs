@@ -214,7 +214,7 @@ const FAILOVER: &[Setting] = &[
         .field(live!(server.tunables.has_no_master_error, yes_no)),
 
     switch("sentinel-minority-master")
-        .help("Name this site as the master while it has no majority, so that Sentinel clients can use its local keys")
+        .help("Name this site as the master while it has no majority, so that Sentinel clients can use its merging keys")
         .default("no")
         .see("[Sentinel](homes.md#sentinel)")
         .field(live!(server.tunables.is_minority_master, yes_no)),

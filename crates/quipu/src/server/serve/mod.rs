@@ -36,7 +36,7 @@ Flags that show an environment variable can also be set by that variable, or in 
 Redis's directives are also flags, such as --dir, --appendonly yes and --save 60 1.
 Ctrl-C and SIGTERM stop the server cleanly.";
 
-/// Run a Redis-compatible server with active-active replication.
+/// Run a Redis-compatible server, alone or as one site of a cluster.
 ///
 /// Any Redis client can connect. Each server is a site: a replica that accepts writes. Keys behave as on one Redis, and with
 /// three sites they survive the loss of any one. Keys under a --merge prefix accept writes also in a partition, and merge as CRDTs.
