@@ -250,7 +250,7 @@ fn a_scan_returns_all_entries_that_stay_while_their_table_is_rebuilt() {
             if cursor == "0" {
                 break;
             }
-            for number in removed.by_ref().take(500) {
+            for number in removed.by_ref().take(1400) {
                 call(&mut store, &format!("{remove} k m{number}"));
             }
         }
