@@ -230,7 +230,7 @@ fn a_read_waits_only_for_the_syncs_of_its_own_keys() {
     let waits =
         |host: &TestHost| ["GET a", "GET b", "MGET a c", "GET c"].map(|it| must_wait(host, it));
     for _ in 0..2 {
-        host.commit(IDLE);
+        commit(&mut host, "SET c 1");
         sync(&mut host);
     }
 

@@ -54,11 +54,11 @@ fn the_barrier_of_a_watch_needs_a_majority_but_no_entry() {
     let mut cluster = Cluster::of_three().with_strong_keys();
     cluster.run(500);
     let before = cluster.log_end();
-    assert!(cluster.decide(1, "PING").is_some());
+    assert!(cluster.decide(1, "PING k").is_some());
     assert_eq!(cluster.log_end(), before);
 
     cluster.isolated.push(1);
-    let barrier = cluster.ask(1, task("PING"));
+    let barrier = cluster.ask(1, task("PING k"));
     cluster.run(500);
     assert_eq!(cluster.reply(barrier), None);
 }
