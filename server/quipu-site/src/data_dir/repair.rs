@@ -480,8 +480,8 @@ impl<F: Files> Repair<'_, F> {
             } else {
                 // The last record can end with zeros too.
                 let announced = parse_header(&bytes[at..]).map(|(length, _)| at + HEAD + length);
-                let last = announced.filter(|it| *it <= bytes.len()).unwrap_or(0);
-                let valid = next_frame(&bytes, at).min(end.max(last));
+                let record_end = announced.filter(|it| *it <= bytes.len()).unwrap_or(0);
+                let valid = next_frame(&bytes, at).min(end.max(record_end));
                 if !self.is_covered(base + valid as u64) {
                     let damaged = &bytes[at..valid];
                     let (keys, has_flush) = keys_of(damaged.get(HEAD..).unwrap_or_default());

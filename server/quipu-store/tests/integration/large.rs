@@ -246,7 +246,7 @@ fn a_scan_returns_all_entries_that_stay_while_their_table_is_rebuilt() {
                 panic!("{parts:?}");
             };
             found.extend(page.iter().cloned());
-            cursor = String::from_utf8(next.to_vec()).unwrap();
+            cursor = String::from_utf8(next.clone()).unwrap();
             if cursor == "0" {
                 break;
             }
@@ -257,7 +257,7 @@ fn a_scan_returns_all_entries_that_stay_while_their_table_is_rebuilt() {
 
         assert_eq!(removed.next(), None);
         for number in (0..ENTRIES).filter(stays) {
-            let name = Reply::Bulk(format!("m{number}").into_bytes().into());
+            let name = Reply::Bulk(format!("m{number}").into_bytes());
             assert!(found.contains(&name), "{scan} has missed m{number}");
         }
     }
