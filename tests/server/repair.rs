@@ -115,8 +115,9 @@ fn a_repaired_site_without_others_skips_what_is_lost_and_lists_the_keys() {
     let mut site = Site::start("paris", "");
     write_and_corrupt(&mut site);
     let report = repair(&site, "--alone --json");
+    let damaged = listed(&report, "damaged_keys");
     assert!(
-        report.contains("\"third\"") && !report.contains("\"first\""),
+        damaged.contains("third") && !damaged.contains("first"),
         "{report}"
     );
 
@@ -132,6 +133,23 @@ fn a_repaired_site_without_others_skips_what_is_lost_and_lists_the_keys() {
     site.restart();
     site.client()
         .expect(&[("GET fourth", "\"v\""), ("GET third", "\"v\"")]);
+}
+
+#[test]
+fn a_stale_key_is_listed_although_its_lost_record_shows_another_name() {
+    let mut site = Site::start("paris", "");
+    site.client()
+        .expect(&[("SET balance 100", "+OK"), ("SET balance 7", "+OK")]);
+    site.stop();
+
+    let file = site.open_newest("log-");
+    let mut bytes = vec![0; usize::try_from(file.metadata().unwrap().len()).unwrap()];
+    file.read_exact_at(&mut bytes, 0).unwrap();
+    let name = bytes.windows(7).rposition(|it| it == b"balance").unwrap();
+    file.write_all_at(&[0; 8], name as u64 - 8).unwrap();
+
+    let report = repair(&site, "--alone --json");
+    assert!(listed(&report, "keys").contains("balance"), "{report}");
 }
 
 /// Returns the keys in a list of the JSON report.

@@ -90,11 +90,15 @@ impl RepairCommand {
             );
         }
 
-        print_keys("These keys may be wrong or missing:", &repaired.keys);
-        print_keys(
-            "These keys show no damage, but the lost part may have changed them too:",
-            &repaired.doubtful_keys,
-        );
+        if !repaired.keys.is_empty() {
+            print_line("These keys may be wrong or missing:");
+        }
+        for key in &repaired.keys {
+            print_line(format!("  {}", key.escape_ascii()));
+        }
+        if !repaired.doubtful_keys.is_empty() {
+            print_line("The lost part may also have changed any key that shows no damage.");
+        }
         if !(repaired.keys.is_empty() && repaired.doubtful_keys.is_empty()) {
             print_line("A missing key is listed only if its name is still readable.");
         }
@@ -113,15 +117,6 @@ impl RepairCommand {
             "start it with: quipu serve --data {}{peer}",
             shell_quote(target)
         ));
-    }
-}
-
-fn print_keys(heading: &str, keys: &BTreeSet<Vec<u8>>) {
-    if !keys.is_empty() {
-        print_line(heading);
-    }
-    for key in keys {
-        print_line(format!("  {}", key.escape_ascii()));
     }
 }
 

@@ -9,7 +9,7 @@
 //! | in the snapshot, while the WAL has every write | Nothing is lost. | none |
 //! | in the snapshot otherwise | The record's keys have only the writes that are in the WAL. | those keys |
 //! | in the snapshot's first record otherwise | The other records stay. The consistency modes are lost. | all |
-//! | in the WAL after the snapshot | The record's writes are lost. | its readable keys, and separately all others that it may have changed |
+//! | in the WAL after the snapshot | The record's writes are lost. | its readable keys, and separately all others |
 //!
 //! A repair needs memory for the snapshot's file, and with `--alone` for up to two copies of the data as well.
 
@@ -93,7 +93,7 @@ pub fn repair<F: Files>(
         found: &found,
         expected: &expected,
         report: Repaired::default(),
-        doubt: Doubt::default(),
+        has_unknown_loss: false,
     };
     repair.report.lacks_manifest = lacks_manifest;
     repair
@@ -125,7 +125,8 @@ struct Repair<'a, F> {
     /// The files that must be there.
     expected: &'a Manifest,
     report: Repaired,
-    doubt: Doubt,
+    /// True if changes are lost that may have affected any key.
+    has_unknown_loss: bool,
 }
 
 impl<F: Files> Repair<'_, F> {
@@ -200,7 +201,7 @@ impl<F: Files> Repair<'_, F> {
         }
 
         // An earlier repair can have left a gap without damaged bytes.
-        self.doubt.is_unlimited |= replayed.has_gap && self.report.lost.is_empty();
+        self.has_unknown_loss |= replayed.has_gap && self.report.lost.is_empty();
         let store = replayed.store;
         self.list_doubtful_keys(&store);
 
@@ -226,14 +227,15 @@ impl<F: Files> Repair<'_, F> {
         } = *self;
         let ends = expected.segments.iter().copied().skip(1).chain([u64::MAX]);
         for (base, end) in expected.segments.iter().zip(ends) {
-            self.doubt.is_unlimited |= !found.segments.contains(base) && !self.is_covered(end);
+            self.has_unknown_loss |= !found.segments.contains(base) && !self.is_covered(end);
         }
 
-        let Self { report, doubt, .. } = self;
+        let report = &mut self.report;
         report.keys.remove(RESERVED);
-        let is_doubtful =
-            |key: &Vec<u8>| key != RESERVED && doubt.includes(key) && !report.keys.contains(key);
-        report.doubtful_keys = store.names().into_iter().filter(is_doubtful).collect();
+        if self.has_unknown_loss {
+            let is_doubtful = |key: &Vec<u8>| key != RESERVED && !report.keys.contains(key);
+            report.doubtful_keys = store.names().into_iter().filter(is_doubtful).collect();
+        }
     }
 
     /// Returns a repair that reads a damaged snapshot and the WAL again. Their records and losses must count only once.
@@ -243,7 +245,7 @@ impl<F: Files> Repair<'_, F> {
                 lacks_snapshot: true,
                 ..Repaired::default()
             },
-            doubt: Doubt::default(),
+            has_unknown_loss: false,
             ..*self
         }
     }
@@ -280,7 +282,7 @@ impl<F: Files> Repair<'_, F> {
         // The head had the homes. Without a cluster's number, the site creates a cluster and becomes its home.
         replayed.store.remove_reserved(b"");
         // It also had the times of writes, which decide whether a TTL applies to them.
-        self.doubt.is_unlimited = true;
+        self.has_unknown_loss = true;
         Ok(replayed)
     }
 
@@ -485,8 +487,8 @@ impl<F: Files> Repair<'_, F> {
                 if !self.is_covered(base + valid as u64) {
                     let damaged = &bytes[at..valid];
                     let (keys, has_flush) = keys_of(damaged.get(HEAD..).unwrap_or_default());
-                    self.doubt.is_unlimited |= !is_one_frame(damaged, keys.len());
-                    self.doubt.name_lengths.extend(keys.iter().map(Vec::len));
+                    // A damaged frame can still decode, with the name of another key.
+                    self.has_unknown_loss = true;
                     salvaged.lost_keys.extend(keys);
                     salvaged.lacks_flush |= has_flush;
                 }
@@ -498,7 +500,7 @@ impl<F: Files> Repair<'_, F> {
         // The newest file has at least what was synced.
         let min_length = distance(base, next.unwrap_or(self.expected.synced).max(base));
         if at < min_length {
-            self.doubt.is_unlimited |= !self.is_covered(base + min_length as u64);
+            self.has_unknown_loss |= !self.is_covered(base + min_length as u64);
             self.report.lost.push(lost(at, min_length));
         }
         Ok(salvaged)
@@ -542,26 +544,4 @@ struct Salvaged {
     lost_keys: Vec<Vec<u8>>,
     /// True if a lost record contained a `FLUSHALL`.
     lacks_flush: bool,
-}
-
-/// The extent to which the keys of lost changes are unknown.
-#[derive(Default)]
-struct Doubt {
-    /// True if lost changes name no readable key, and so may affect any.
-    is_unlimited: bool,
-    /// The lengths of the names in damaged frames that still decode. The damage may be in one of these names.
-    name_lengths: BTreeSet<usize>,
-}
-
-impl Doubt {
-    fn includes(&self, key: &[u8]) -> bool {
-        self.is_unlimited || self.name_lengths.contains(&key.len())
-    }
-}
-
-/// Returns true if damaged bytes have the length of one record, and a frame with exactly `count` changes.
-fn is_one_frame(bytes: &[u8], count: usize) -> bool {
-    parse_header(bytes).is_some_and(|(length, _)| HEAD + length == bytes.len())
-        && Frame::from_bytes(bytes[HEAD..].to_vec())
-            .is_ok_and(|frame| frame.last + 1 - frame.first == count as u64)
 }
