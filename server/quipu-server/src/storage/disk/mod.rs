@@ -532,13 +532,12 @@ impl WalThread {
     /// Writes the added records, and syncs them if that is due or `is_requested`.
     fn write_and_sync(&mut self, is_requested: bool) {
         let is_urgent = std::mem::take(&mut self.is_urgent) && self.fsync == Fsync::Always;
-        let is_awaited = is_requested || is_urgent;
 
         self.end_sync(self.unsynced() >= MAX_UNSYNCED);
         self.prepare_next_file();
         self.retry(|worker| {
-            // A sync checks the file too, but a new file would hide the loss of the old one.
-            if !is_awaited || !lock(&worker.state.writer).is_quick() {
+            // The sync of urgent records checks the file too, but a new file would hide the loss of the old one.
+            if is_requested || !is_urgent || !lock(&worker.state.writer).is_quick() {
                 worker.check_file()?;
             }
             worker.state.with_writer(WalWriter::write)
@@ -551,7 +550,7 @@ impl WalThread {
         let is_overdue =
             self.state.is_sync_overdue.swap(false, Ordering::Relaxed) && since >= SYNC_INTERVAL;
         match self.fsync {
-            _ if is_awaited => self.retry(Self::sync),
+            _ if is_requested || is_urgent => self.retry(Self::sync),
             Fsync::Always if unsynced > 0 && since >= POLL_INTERVAL => {
                 // Changes of other sites are confirmed to them before they are synced.
                 self.publish_progress();
