@@ -204,7 +204,7 @@ fn a_shared_value_counts_once_as_used_memory_and_can_be_changed() {
 fn tear_last_write(site: &mut Site) {
     site.kill();
     let wal = site.open_newest("log-");
-    wal.set_len(wal.metadata().unwrap().len() - 1).unwrap();
+    wal.set_len(crate::wal_length(site) - 1).unwrap();
     site.restart();
 }
 

@@ -89,10 +89,19 @@ mod urls;
 mod users;
 mod websocket;
 
+use std::io::Read;
 use std::process::Output;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use quipu_testkit::{Process, Run, Site, TempDir, quipu_command, tool_command};
+
+/// Returns the length of a site's newest WAL file, without the zeros at its end.
+fn wal_length(site: &Site) -> u64 {
+    let mut bytes = Vec::new();
+    site.open_newest("log-").read_to_end(&mut bytes).unwrap();
+    let last = bytes.iter().rposition(|byte| *byte != 0);
+    last.map_or(0, |last| last as u64 + 1)
+}
 
 /// Runs `quipu` in `dir` until it exits. Returns its exit code, and its stdout followed by its stderr.
 /// The process trusts only the certificate authority in `ca.crt` there, instead of the system's.

@@ -153,7 +153,7 @@ fn record_linked_sites(set: &Path) -> u8 {
     tokyo.client().call("SET torn yes");
     tokyo.kill();
     let log = tokyo.open_newest("log-");
-    log.set_len(log.metadata().unwrap().len() - 3).unwrap();
+    log.set_len(crate::wal_length(&tokyo) - 3).unwrap();
 
     copy_directory(&tokyo.dir.path().join("data"), &set.join("folder"));
 

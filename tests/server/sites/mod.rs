@@ -260,7 +260,7 @@ fn a_flush_empties_all_sites_and_their_memory() {
     paris.client().pipeline(&keys);
     paris.client().expect(&[("WAIT 1 30000", ":1")]);
 
-    let log = || paris.open_newest("log-").metadata().unwrap().len();
+    let log = || crate::wal_length(&paris);
     let before = log();
     paris.client().expect(&[
         ("FLUSHALL", "+OK"),
