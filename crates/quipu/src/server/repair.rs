@@ -1,6 +1,5 @@
 //! `quipu repair`: recovers a corrupt data directory.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
