@@ -71,7 +71,7 @@ fn a_damaged_directory_yields_no_backup() {
     let mut site = filled_site("");
     site.kill();
     let log = site.open_newest("log-");
-    let length = crate::wal_length(&site);
+    let length = log.metadata().unwrap().len();
 
     for (at, byte) in [(4096, 0xff), (4096, 0), (length - 512, 0)] {
         let mut original = [0; 512];
