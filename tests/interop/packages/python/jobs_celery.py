@@ -4,10 +4,11 @@
 """Jobs of celery, for `cargo xtask jobs`."""
 
 import sys
+from functools import partial
 
 from celery import Celery
 
-from jobs import note
+from jobs import note, retry_refused
 from sites import URL
 
 app = Celery("jobs_celery", broker=URL)
@@ -18,4 +19,4 @@ if __name__ == "__main__":
     if sys.argv[1] == "work":
         app.worker_main(["worker", "--pool=solo", "--loglevel=info"])
     for number in range(int(sys.argv[2]), int(sys.argv[2]) + int(sys.argv[3])):
-        job.delay(number)
+        retry_refused(partial(job.delay, number))
