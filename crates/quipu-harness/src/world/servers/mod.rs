@@ -17,6 +17,7 @@ mod client;
 mod cluster;
 mod commands;
 mod links;
+mod ports;
 mod probe;
 mod registers;
 mod start;

@@ -2,13 +2,13 @@
 
 use std::fs;
 use std::io;
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::SyncSender;
 
 use quipu_node::{Rng, Time};
 
 use super::links::{Links, source_address};
+use super::ports::Ports;
 use super::world::ServerError;
 use crate::world::process::children::{ChildEvent, ChildProcess};
 use crate::world::process::slot::NodeSlot;
@@ -48,6 +48,7 @@ pub(super) struct Sites {
     variables: Vec<Vec<(&'static str, String)>>,
     pub(super) ports: Vec<u16>,
     pub(super) links: Links,
+    _reserved: Ports,
     events: SyncSender<ChildEvent>,
 }
 
@@ -67,12 +68,13 @@ impl Sites {
         let script = format!("{PRELUDE}{}", start.command);
         let launch = Launch::new(Path::new("/bin/sh"), vec!["-c".into(), script])?;
 
+        let mut reserved = Ports::default();
         let mut ports = Vec::new();
         let mut links = Links::default();
         let mut variables = Vec::new();
         for (site, name) in (0..).zip(names) {
             let wanted = first_port.map(|first| first + site);
-            let port = free_port(wanted, rng, &ports).map_err(ServerError::NoPort)?;
+            let port = reserved.reserve(wanted, rng).map_err(ServerError::NoPort)?;
             let mut peers = Vec::new();
             for (peer, port) in (0..site).zip(&ports) {
                 let link = links.add(site, peer, *port).map_err(ServerError::NoPort)?;
@@ -98,7 +100,7 @@ impl Sites {
             ]);
         }
 
-        add_sentinel_variables(&mut variables, &ports, &mut links, rng)
+        add_sentinel_variables(&mut variables, &ports, &mut reserved, &mut links, rng)
             .map_err(ServerError::NoPort)?;
         Ok(Self {
             start,
@@ -106,6 +108,7 @@ impl Sites {
             variables,
             ports,
             links,
+            _reserved: reserved,
             events,
         })
     }
@@ -136,15 +139,14 @@ impl Sites {
 fn add_sentinel_variables(
     variables: &mut [Vec<(&'static str, String)>],
     ports: &[u16],
+    reserved: &mut Ports,
     links: &mut Links,
     rng: &mut Rng,
 ) -> io::Result<()> {
-    let mut reserved = ports.to_vec();
     let mut servers = Vec::new();
     let mut sentinels = Vec::new();
     for ((site, port), variables) in (0..).zip(ports).zip(&mut *variables) {
-        let second = free_port(None, rng, &reserved)?;
-        reserved.push(second);
+        let second = reserved.reserve(None, rng)?;
         servers.push(links.add_shared(site, *port)?.to_string());
         sentinels.push(links.add_shared(site, second)?.to_string());
         variables.push(("SENTINEL_PORT", second.to_string()));
@@ -167,19 +169,4 @@ fn search_path() -> String {
         .and_then(|program| Some(program.parent()?.display().to_string()));
     let path = std::env::var("PATH").unwrap_or_default();
     own.map_or_else(|| path.clone(), |own| format!("{own}:{path}"))
-}
-
-/// Returns `wanted` if it is free and not `reserved`, and otherwise a random port that is. A random port is below the
-/// range of ephemeral ports, so that it is still free when a killed server restarts.
-fn free_port(mut wanted: Option<u16>, rng: &mut Rng, reserved: &[u16]) -> io::Result<u16> {
-    let mut tries = 0;
-    loop {
-        let any = 10_000 + u16::try_from(rng.below(20_000)).unwrap_or_default();
-        let port = wanted.take().unwrap_or(any);
-        match TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
-            Ok(_) if !reserved.contains(&port) => return Ok(port),
-            Err(error) if tries == 1000 => return Err(error),
-            _ => tries += 1,
-        }
-    }
 }
