@@ -47,6 +47,20 @@ fn a_site_that_is_cut_off_right_after_its_join_refuses_writes_even_after_a_resta
     });
 }
 
+#[test]
+fn a_site_that_has_joined_accepts_writes_after_a_power_cut_without_any_member() {
+    play(&SCRIPTED, |cluster| {
+        let new = join_unseen(cluster)?;
+        cluster.run_until(10_000, &|cluster| has_joined(cluster, new))?;
+        cluster.crash(new, true, None);
+
+        cluster.disconnect(&[new]);
+        cluster.start(new);
+        cluster.run(10_000)?;
+        ensure(has_joined(cluster, new), || "it joins again".to_owned())
+    });
+}
+
 /// Site 0 would fold `c` without waiting for the new site, unless it learns of the join first.
 #[test]
 fn the_first_edit_of_a_new_site_keeps_its_order() {

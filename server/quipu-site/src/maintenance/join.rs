@@ -6,6 +6,8 @@
 //! The new site then also knows all sites whose joins that member has recorded earlier. If its name collides with one of
 //! theirs, it never accepts writes.
 //!
+//! The join is over once its end is on the new site's own disk, so a site that has been ready is so again after a crash.
+//!
 //! A shared log records a join by itself, and shows the new site all earlier ones. Only the name is checked there.
 
 use quipu_crdt::{Lattice, NodeName};
@@ -29,11 +31,24 @@ pub enum JoinPending {
     Collides(NodeName),
 }
 
+impl JoinPending {
+    /// The state of a join that has been waiting for a disk since a time.
+    fn waiting(since: MonotonicTime, now: MonotonicTime) -> Self {
+        if now < since + MAX_WAIT {
+            Self::Recent
+        } else {
+            Self::Unrecorded
+        }
+    }
+}
+
 /// The state of this site's join.
 #[derive(Default)]
 pub(crate) struct Join {
     pending: Option<JoinPending>,
     request: Option<JoinRequest>,
+    /// The position of the join's end in the WAL, and its time, until it is on disk.
+    unsynced_end: Option<(WalOffset, MonotonicTime)>,
 }
 
 /// The changes that a member must have on disk. They include this site's entry.
@@ -67,6 +82,18 @@ impl Join {
 
         if self.pending.is_none() && (self.request.take().is_some() || is_joining) {
             members::end_join(cx.store, cx.name());
+            if !cx.replica.uses_shared_log() {
+                cx.commit();
+                syncs.request_here(cx.wal.end());
+                self.unsynced_end = Some((cx.wal.end(), cx.now.monotonic));
+            }
+        }
+
+        self.unsynced_end
+            .take_if(|(end, _)| *end <= cx.wal.synced());
+        if let Some((_, since)) = self.unsynced_end {
+            self.pending
+                .get_or_insert(JoinPending::waiting(since, cx.now.monotonic));
         }
     }
 
@@ -109,12 +136,7 @@ impl Join {
             syncs.has_synced(*name, request.position)
                 && peer.is_some_and(|peer| peer.version().includes(&request.version))
         };
-        if others.iter().any(has_recorded) {
-            None
-        } else if cx.now.monotonic < request.since + MAX_WAIT {
-            Some(JoinPending::Recent)
-        } else {
-            Some(JoinPending::Unrecorded)
-        }
+        (!others.iter().any(has_recorded))
+            .then(|| JoinPending::waiting(request.since, cx.now.monotonic))
     }
 }
