@@ -156,6 +156,9 @@ pub(crate) fn spop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
             .collect()
     });
     store.rng = rng;
+    store
+        .pending_frames
+        .check_room_for(popped.iter().map(Vec::len))?;
 
     if !popped.is_empty() {
         let members: Vec<_> = popped.iter().map(Vec::as_slice).collect();
@@ -248,6 +251,9 @@ pub(crate) fn store_result(
         .into_iter()
         .map(Cow::into_owned)
         .collect();
+    store
+        .pending_frames
+        .check_room_for(members.iter().map(Vec::len))?;
 
     let key = args[0];
     store.clear_destination(key, !members.is_empty());

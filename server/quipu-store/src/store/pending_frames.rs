@@ -12,9 +12,12 @@ use crate::types::Change;
 /// Sites log and apply a frame as a whole. A command, a transaction or a script is atomic because it is never split.
 const MAX_ATOMIC_BYTES: usize = 2 << 30;
 
-/// The size in bytes at which a frame is sealed in the middle of a command, because a record of the WAL holds 4 GB. Only
-/// one command that writes over a gigabyte by itself can reach it.
+/// The size in bytes at which a frame is sealed in any case, because a record of the WAL holds 4 GB. No command reaches it:
+/// its arguments have at most 1 GB, and one whose changes can be larger than its arguments checks for room first.
 const MAX_FRAME_BYTES: usize = 3 << 30;
+
+/// The estimated size of an element in a change, without its text, in bytes.
+const ELEMENT_BYTES: usize = 16;
 
 const TOO_LARGE: ErrorReply = ErrorReply::new(
     "ERR the changes of one command, transaction or script would exceed 2 GB: this command has not run",
@@ -95,6 +98,11 @@ impl PendingFrames {
         Ok(())
     }
 
+    /// Fails if the open frame has no room for a command that adds or removes elements with these lengths.
+    pub(crate) fn check_room_for(&self, lengths: impl Iterator<Item = usize>) -> Result {
+        self.check_room(lengths.map(|length| length + ELEMENT_BYTES).sum())
+    }
+
     /// Returns true if the open frame has reached its size limit.
     pub(super) fn is_full(&self) -> bool {
         self.changes.len() > MAX_FRAME_BYTES
@@ -147,5 +155,42 @@ mod tests {
 
         assert_eq!(frames_of(&mut paris).len(), 1);
         assert_eq!(say(&mut paris, "INCR n"), Reply::Integer(1));
+    }
+
+    #[test]
+    #[ignore = "slow: large data"]
+    fn a_command_with_short_arguments_and_large_changes_is_refused_as_a_whole() {
+        let mut paris = store("paris", 1);
+        let member = vec![b'x'; 9 << 20];
+        call(&mut paris, &[b"SADD", b"set", &member]);
+        call(&mut paris, &[b"ZADD", b"zset", b"1", &member]);
+        let Reply::Bulk(dump) = say(&mut paris, "DUMP set") else {
+            panic!("no dump");
+        };
+        frames_of(&mut paris);
+
+        // This leaves 8 MB of room.
+        let value = crate::SharedBytes::new(vec![b'x'; 30 << 20]);
+        for _ in 0..68 {
+            call(&mut paris, &[b"SET", b"k", &value]);
+        }
+
+        let is_refused = |reply| matches!(reply, Reply::Error(error) if error.contains("2 GB"));
+        for command in [
+            "SUNIONSTORE k set",
+            "ZUNIONSTORE k zset",
+            "ZRANGESTORE k zset 0 -1",
+            "SORT set ALPHA STORE k",
+            "SPOP set",
+            "ZPOPMIN zset",
+            "ZREMRANGEBYRANK zset 0 -1",
+        ] {
+            assert!(is_refused(say(&mut paris, command)), "{command}");
+        }
+        let restore: [&[u8]; 5] = [b"RESTORE", b"k", b"0", &dump, b"REPLACE"];
+        assert!(is_refused(call(&mut paris, &restore)));
+
+        assert_eq!(say(&mut paris, "STRLEN k"), Reply::Integer(30 << 20));
+        assert_eq!(say(&mut paris, "DBSIZE"), Reply::Integer(3));
     }
 }

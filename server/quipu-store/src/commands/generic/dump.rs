@@ -67,6 +67,21 @@ fn read_value(content: &[u8], version: u32, now: u64) -> Option<Value> {
     Some(value)
 }
 
+/// Fails if the changes that write a value would be too large. A dump is compressed, so its size does not tell.
+fn check_room(store: &Store, value: &Value) -> Result {
+    let texts = match value {
+        Value::String(text) => return store.pending_frames.check_room(text.len()),
+        Value::Stream(stream) => &stream.texts,
+        Value::List(texts)
+        | Value::Set(texts)
+        | Value::SortedSet(texts, _)
+        | Value::Hash(texts, _) => texts,
+    };
+    store
+        .pending_frames
+        .check_room_for(texts.iter().map(<[u8]>::len))
+}
+
 /// Returns true for an empty list, set, sorted set or hash.
 fn is_empty(value: &Value) -> bool {
     match value {
@@ -105,6 +120,7 @@ pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
         store.now()
     };
     let value = read_value(content, version, now).ok_or(MALFORMED)?;
+    check_room(store, &value)?;
 
     store.reset_key(key);
     let expiry = if is_absolute {

@@ -349,6 +349,9 @@ pub(crate) fn sort(
         .result_values(store, &elements)
         .map(|part| part.unwrap_or_default().into_owned())
         .collect();
+    store
+        .pending_frames
+        .check_room_for(values.iter().map(Vec::len))?;
 
     if values.is_empty() {
         store.clear_destination(target, false);

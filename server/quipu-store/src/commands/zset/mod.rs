@@ -37,6 +37,7 @@ pub(crate) fn store_scores(
     event: &'static str,
     out: &mut dyn Output,
 ) -> Result {
+    check_room(store, members)?;
     store.clear_destination(key, !members.is_empty());
     if !members.is_empty() {
         let members: Vec<_> = members
@@ -371,7 +372,7 @@ pub(crate) fn zscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 pub(crate) fn pop(store: &mut Store, args: Args<'_>, is_max: bool, out: &mut dyn Output) -> Result {
     let count = optional_count(&args[1..])?;
     store.part::<SortedSet>(args[0])?;
-    let popped = pop_members(store, args[0], count.unwrap_or(1), is_max);
+    let popped = pop_members(store, args[0], count.unwrap_or(1), is_max)?;
     match (count, &popped[..]) {
         (None, [member]) => member.write_to(out),
         _ => write_entries(
@@ -386,14 +387,14 @@ pub(crate) fn pop(store: &mut Store, args: Args<'_>, is_max: bool, out: &mut dyn
 
 /// Pops up to `count` members with the lowest scores, or the highest if `is_max`, and raises the event. Returns them
 /// in the order of popping. A missing key or another type yields none.
-pub(crate) fn pop_members(
+fn pop_members(
     store: &mut Store,
     key: &[u8],
     count: usize,
     is_max: bool,
-) -> Vec<(Vec<u8>, f64)> {
+) -> Result<Vec<(Vec<u8>, f64)>> {
     let Ok(Some(set)) = store.part::<SortedSet>(key) else {
-        return Vec::new();
+        return Ok(Vec::new());
     };
 
     let count = count.min(set.len());
@@ -407,13 +408,13 @@ pub(crate) fn pop_members(
         popped.reverse();
     }
 
-    remove(store, key, &popped);
+    remove(store, key, &popped)?;
     races::record_removed(store, key, popped.iter().map(|(member, _)| &member[..]));
     if !popped.is_empty() {
         let event = if is_max { "zpopmax" } else { "zpopmin" };
         store.raise_removal(SORTED_SET, event, key);
     }
-    popped
+    Ok(popped)
 }
 
 /// Copies members, which ends the borrow of the store.
@@ -424,9 +425,17 @@ fn owned(members: impl IntoIterator<Item = (impl Into<Vec<u8>>, f64)>) -> Vec<(V
         .collect()
 }
 
-fn remove(store: &mut Store, key: &[u8], members: &[(Vec<u8>, f64)]) {
+/// Fails if a change that names these members would be too large.
+fn check_room(store: &Store, members: &[(Vec<u8>, f64)]) -> Result {
+    let lengths = members.iter().map(|(member, _)| member.len());
+    store.pending_frames.check_room_for(lengths)
+}
+
+fn remove(store: &mut Store, key: &[u8], members: &[(Vec<u8>, f64)]) -> Result {
+    check_room(store, members)?;
     let names: Vec<_> = members.iter().map(|(member, _)| &member[..]).collect();
     remove_scores(store, key, &names);
+    Ok(())
 }
 
 /// `ZMPOP numkeys key ... MIN|MAX [COUNT count]`.
@@ -436,7 +445,7 @@ pub(crate) fn zmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let is_max = choice(end, &[("min", false), ("max", true)]).ok_or(ErrorReply::SYNTAX)?;
     for key in keys {
         if store.part::<SortedSet>(key)?.is_some() {
-            return reply(out, (key_at(key), pop_members(store, key, count, is_max)));
+            return reply(out, (key_at(key), pop_members(store, key, count, is_max)?));
         }
     }
     reply(out, NullArray)
@@ -451,7 +460,7 @@ pub(crate) fn blocking_pop(
 ) -> Result {
     for key in keys_before_timeout(args)? {
         store.part::<SortedSet>(key)?;
-        if let Some((member, score)) = pop_members(store, key, 1, is_max).pop() {
+        if let Some((member, score)) = pop_members(store, key, 1, is_max)?.pop() {
             return reply(out, (key_at(key), member, score));
         }
     }

@@ -277,7 +277,7 @@ pub(crate) fn remove_range(
     let set = store.part::<SortedSet>(args[0])?;
     let members = set.map_or_else(Vec::new, |set| owned(set.range(ends.ranks(set, false))));
 
-    remove(store, args[0], &members);
+    remove(store, args[0], &members)?;
     if !members.is_empty() {
         let event = match by {
             By::Rank => "zremrangebyrank",
