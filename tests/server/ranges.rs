@@ -76,6 +76,13 @@ impl Machine {
         Client::connect(self.port + process)
     }
 
+    /// Returns the id of the process with this index.
+    pub(crate) fn process_id(&self, process: u16) -> u32 {
+        let info = self.client(process).call("INFO server");
+        let (_, rest) = info.split_once("process_id:").unwrap();
+        rest.split_once('\\').unwrap().0.parse().unwrap()
+    }
+
     /// Sends SIGTERM, and checks that the machine exits with 0.
     pub(crate) fn stop(&mut self) {
         assert_eq!(self.process.stop(), Some(0));
@@ -397,17 +404,7 @@ fn a_killed_process_starts_again() {
     let mut client = machine.client(1);
     assert_eq!(client.call("SET foo 1"), "+OK");
 
-    let info = client.call("INFO server");
-    let process = info
-        .split_once("process_id:")
-        .unwrap()
-        .1
-        .split_once('\\')
-        .unwrap()
-        .0
-        .to_owned();
-
-    signal(process.parse().unwrap(), Signal::KILL);
+    signal(machine.process_id(1), Signal::KILL);
 
     let value = wait_for("the new process", || {
         Client::try_connect(machine.port + 1)

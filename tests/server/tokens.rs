@@ -1,6 +1,8 @@
 //! Session tokens in transactions, and at servers with several ranges and processes.
 
-use quipu_testkit::{Client, Proxy, Site};
+use std::time::{Duration, Instant};
+
+use quipu_testkit::{Client, Proxy, Signal, Site, signal};
 
 use crate::nats::Nats;
 use crate::ranges::{KEYS, Machine};
@@ -147,4 +149,37 @@ fn a_client_reads_its_own_writes_in_a_region_with_other_processes() {
     for key in KEYS {
         holder_of(&tokyo, key).expect(&[(&format!("GET {key}"), "\"new\"")]);
     }
+}
+
+#[test]
+#[ignore = "needs nats-server"]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a silent process is forgotten after a time"
+)]
+fn a_token_is_awaited_at_a_stalled_process_of_the_machine() {
+    let nats = Nats::start();
+    let start = |name: &str, cores: u16| {
+        let log = nats.option();
+        let machine = Machine::start(&format!(
+            "--site {name} --ranges 3 --cores {cores} --consistency decisions {log}"
+        ));
+        holder_of(&machine, "foo").until("SET foo old", |reply| reply == "+OK");
+        machine
+    };
+    let [paris, tokyo] = [start("paris", 1), start("tokyo", 2)];
+    let mut reader = tokyo.client(0);
+
+    let stalled = tokyo.process_id(1);
+    let since = Instant::now();
+    signal(stalled, Signal::STOP);
+    let mut writer = paris.client(0);
+    writer.until("SET foo new", |reply| reply == "+OK");
+    let token = token(&mut writer, "foo");
+
+    std::thread::sleep(Duration::from_millis(1900).saturating_sub(since.elapsed()));
+    let reply = reader.call(&format!("QUIPU.READ-AFTER {token} 1"));
+    let may_be_forgotten = since.elapsed() > Duration::from_millis(2400);
+    signal(stalled, Signal::CONT);
+    assert!(reply == BEHIND || may_be_forgotten, "{reply}");
 }

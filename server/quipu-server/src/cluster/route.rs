@@ -1,5 +1,7 @@
 //! Redirections: the server to which a client with some keys is sent.
 
+use std::collections::BTreeSet;
+
 use std::net::SocketAddr;
 
 use sha2::{Digest, Sha256};
@@ -64,9 +66,15 @@ impl Ranges {
         Err(RouteError::Moved { slot, host, port })
     }
 
-    /// Returns the address of the server to which `MOVED` sends the clients of a range.
-    pub(crate) fn redirection(&self, range: u16) -> Option<String> {
-        self.redirection_target(range).map(Holder::address)
+    /// Returns the addresses of the other servers at which this one's clients read a range.
+    ///
+    /// One is where `MOVED` leads. That avoids a suspected process of this machine, which serves its clients again at any
+    /// moment, so such a process is listed too.
+    pub(crate) fn read_addresses(&self, range: u16) -> BTreeSet<String> {
+        let holders = self.other_holders(range).map(Holder::address);
+        let siblings = holders.filter(|address| self.siblings.contains(address));
+        let target = self.redirection_target(range).map(Holder::address);
+        siblings.chain(target).collect()
     }
 
     fn redirection_target(&self, range: u16) -> Option<&Holder> {

@@ -1,5 +1,6 @@
 //! The waits of `QUIPU.TOKEN` and `QUIPU.READ-AFTER`: for replication, and for the processes with the other ranges.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
@@ -106,7 +107,7 @@ impl Connection<'_> {
                 let (result, block) = if is_here {
                     self.wait_here(range, &version, millis).await?
                 } else {
-                    self.wait_at_holder(range, &version, millis).await?
+                    self.wait_at_holders(range, &version, millis).await?
                 };
 
                 match (result, block) {
@@ -134,32 +135,39 @@ impl Connection<'_> {
         ))
     }
 
-    /// Waits until the server to which `MOVED` sends the clients of a range has a version.
-    async fn wait_at_holder(&mut self, range: Range, version: &Version, millis: u64) -> WaitResult {
+    /// Waits until the servers at which the client reads a range have a version.
+    async fn wait_at_holders(
+        &mut self,
+        range: Range,
+        version: &Version,
+        millis: u64,
+    ) -> WaitResult {
         let (server, client) = (self.server, &Rc::clone(self.session.client()));
         // Two servers with outdated maps must not pass a request back and forth.
-        let address = match &server.borrow().ranges {
-            Some(ranges) if !client.is_of_proxy() => ranges.redirection(range.number),
-            _ => None,
+        let addresses = match &server.borrow().ranges {
+            Some(ranges) if !client.is_of_proxy() => ranges.read_addresses(range.number),
+            _ => BTreeSet::new(),
         };
 
         let request = async {
             let token = SessionToken::new(range, version.clone()).to_string();
             let call = ["QUIPU.READ-AFTER", &token, &millis.to_string()];
-            let reply = match &address {
-                Some(address) => proxy::call(server, client, address, &call).await,
-                None => None,
-            };
-            match reply {
-                Some(Ok(_)) => Ok(()),
-                Some(Err(error)) if !proxy::is_unavailable(error.as_bytes()) => {
-                    Err(SessionTokenError::Refused(error))
-                }
-                _ => {
-                    sleep(POLL_INTERVAL).await;
-                    Err(SessionTokenError::Behind)
+            let mut is_known = !addresses.is_empty();
+            for address in &addresses {
+                match proxy::call(server, client, address, &call).await {
+                    Some(Ok(_)) => {}
+                    Some(Err(error)) if !proxy::is_unavailable(error.as_bytes()) => {
+                        return Err(SessionTokenError::Refused(error));
+                    }
+                    _ => is_known = false,
                 }
             }
+
+            if !is_known {
+                sleep(POLL_INTERVAL).await;
+                return Err(SessionTokenError::Behind);
+            }
+            Ok(())
         };
 
         client.set_block(Block::Waiting);
