@@ -12,8 +12,20 @@ from rq import Queue, Retry, SimpleWorker
 from jobs import note, retry_refused
 from sites import URL
 
+
+class ImpatientQueue(Queue):  # type: ignore[misc]
+    """A queue whose maintenance lock expires within a trial.
+
+    A worker that exits during maintenance keeps the lock. No jobs are recovered until it expires, usually in 15 minutes.
+    """
+
+    def acquire_maintenance_lock(self) -> bool:
+        """Takes the lock for ten seconds."""
+        return bool(self.connection.set(self.registry_cleaning_key, 1, nx=True, ex=10))
+
+
 connection = redis.Redis.from_url(URL)
-queue = Queue(connection=connection)
+queue = ImpatientQueue(connection=connection)
 
 if __name__ == "__main__":
     if sys.argv[1] == "work":
