@@ -175,7 +175,7 @@ fn a_node_that_exits_makes_the_run_a_crash() {
     assert!(
         outcome
             .stdout
-            .contains("n0 exited by itself: exit status: 1 after"),
+            .contains(" exited by itself: exit status: 1 after"),
         "{outcome:?}"
     );
     assert!(
@@ -183,9 +183,10 @@ fn a_node_that_exits_makes_the_run_a_crash() {
         "its last output is shown: {outcome:?}"
     );
 
+    // Either node can be the first to get two adds.
     let last = outcome.stdout.lines().last().unwrap();
     assert!(
-        last.starts_with("Crashed: n0"),
+        last.starts_with("Crashed: n0") || last.starts_with("Crashed: n1"),
         "the verdict of the checks is not the last word: {last}"
     );
 }
