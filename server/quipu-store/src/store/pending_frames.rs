@@ -178,7 +178,7 @@ mod tests {
         let is_refused = |reply| matches!(reply, Reply::Error(error) if error.contains("2 GB"));
         for command in [
             "SUNIONSTORE k set",
-            "ZUNIONSTORE k zset",
+            "ZUNIONSTORE k 1 zset",
             "ZRANGESTORE k zset 0 -1",
             "SORT set ALPHA STORE k",
             "SPOP set",
