@@ -15,7 +15,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The step `upgrade` builds earlier releases from the history.
+          # Some steps read the last release from the history.
           fetch-depth: 0
       - uses: ./.github/actions/linux-tools
       - run: .ci/run

@@ -41,7 +41,7 @@ pub(crate) fn search_with(
 }
 
 /// Runs a scenario with each seed, and panics at the first failure.
-pub(crate) fn run_seeds(
+fn run_seeds(
     seeds: Range<u64>,
     profile: impl Fn(u64) -> Profile,
     mut scenario: impl FnMut(&mut Cluster, u64) -> Result<(), String>,
@@ -78,17 +78,14 @@ pub(crate) fn run_seeds(
 }
 
 /// Returns the seeds of a search that asks for `count`. CI sets the ceiling `QUIPU_MAX_SEEDS`, and the release suite the
-/// floor `QUIPU_MIN_SEEDS`.
+/// floor `QUIPU_MIN_SEEDS`. Seeds that the environment names override both.
+///
+/// `cargo xtask seeds` recognizes a search by the line that this prints.
 pub(crate) fn seeds(count: u64) -> Range<u64> {
     let floor = setting("QUIPU_MIN_SEEDS").unwrap_or(0);
     let ceiling = setting("QUIPU_MAX_SEEDS").unwrap_or(u64::MAX);
-    all_seeds(count.max(floor).min(ceiling))
-}
+    let count = count.max(floor).min(ceiling);
 
-/// Returns the seeds that the environment names, or the first `count`, even in CI.
-///
-/// `cargo xtask seeds` recognizes a search by the line that this prints.
-pub(crate) fn all_seeds(count: u64) -> Range<u64> {
     let first = setting("QUIPU_FIRST_SEED").unwrap_or(1);
     let end = first + setting("QUIPU_SEEDS").unwrap_or(count);
     let seeds = setting("QUIPU_SEED").map_or(first..end, |seed| seed..seed + 1);

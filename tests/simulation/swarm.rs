@@ -13,7 +13,7 @@ use crate::cluster::Cluster;
 use crate::cluster::memory::MemoryLimit;
 use crate::faults::Fault::{self, *};
 use crate::profile::{NEVER, Profile};
-use crate::search::{all_seeds, run_seeds, search_with};
+use crate::search::search_with;
 use crate::workloads::Workload;
 use crate::workloads::counts::PADDING;
 
@@ -37,13 +37,13 @@ fn a_few_seeds() {
 #[test]
 #[ignore = "slow: many seeds"]
 fn every_increment_counts_once() {
-    run_seeds(all_seeds(SEEDS), profile, play);
+    search_with(SEEDS, profile, play);
 }
 
 #[test]
 #[ignore = "slow: many seeds"]
 fn every_retried_transaction_counts_once() {
-    run_seeds(all_seeds(SEEDS / 10), profile, |cluster, seed| {
+    search_with(SEEDS / 10, profile, |cluster, seed| {
         cluster.retries.is_on = true;
         play(cluster, seed)
     });

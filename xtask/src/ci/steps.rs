@@ -3,10 +3,11 @@
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use super::inputs::Inputs;
 use super::rust_tests::groups::{self, Group};
+use super::rust_tests::ignored;
 use super::{
     Action, QUIPU, Step, counting, deployment, determinism, end_to_end, go_examples, macos, readme,
     runtimes, rust_tests, study, views,
@@ -203,8 +204,6 @@ pub(super) const CHECK: &[Step] = &[
         &[CC, GO, JDK, NODE, PYTHON, RUBY], runtimes::check).reading(HARNESS),
     step("go-examples", "Build the counters in examples/go, and check their verdicts", &[GO, NODE], go_examples::check)
         .reading(HARNESS),
-    step("upgrade", "Upgrade clusters of the latest release, one site at a time and under load",
-        &[GIT, NATS], previous::check_upgrades).reading(SERVER),
     step("deployment", "Follow deploy.md with the Debian package, the templates, Prometheus and a strict client",
         deployment::TOOLS, deployment::check).reading(DEPLOYMENT),
     step("proofs", "Check the proofs with Coq, if they differ from the latest release", &[], unreleased_proofs)
@@ -213,6 +212,10 @@ pub(super) const CHECK: &[Step] = &[
 
 #[rustfmt::skip]
 pub(super) const RELEASE: &[Step] = &[
+    step("upgrade", "Upgrade clusters of the latest release, one site at a time and under load",
+        &[GIT, NATS], previous::check_upgrades).reading(SERVER),
+    step("challenges", "Run whole challenges on many programs, also on counters without Quipu's node libraries",
+        &[GO, NODE, PYTHON], challenges).reading(HARNESS),
     step("verdicts", "Judge every algorithm with every habit and launcher, for challenge 4 and the CRDT tasks",
         &[CC, GO, JDK, NODE, PYTHON, RUBY], verdicts).reading(HARNESS),
     step("luck", "Run the official test with 200 seeds on each counter with a timer that passes challenge 4", &[NODE], luck)
@@ -387,11 +390,24 @@ fn verdicts(root: &Path) -> Result<()> {
         .env("QUIPU_EXHAUSTIVE", "1"))
 }
 
+/// Step `challenges`: runs the longest tests of the command line.
+fn challenges(root: &Path) -> Result<()> {
+    cli_tests_of(root, "challenges")
+}
+
 /// Step `luck`: compares the verdicts of challenge 4 with many runs of its official test.
 fn luck(root: &Path) -> Result<()> {
-    run(rust_tests::runner_without_timeout(root, "cli")?
-        .arg("projects::timers::")
-        .env("QUIPU_EXHAUSTIVE", "1"))
+    cli_tests_of(root, "luck")
+}
+
+/// Runs the tests of the command line whose attribute `ignore` names this step.
+fn cli_tests_of(root: &Path, step: &str) -> Result<()> {
+    let mut tests = ignored::scan(root)?;
+    tests.retain(|test| test.step.as_deref() == Some(step));
+    ensure!(!tests.is_empty(), "no test names the step `{step}`");
+
+    let names = tests.into_iter().map(|test| test.name);
+    run(rust_tests::runner_without_timeout(root, "cli")?.args(names))
 }
 
 /// Step `samples`: no search has a ceiling here, and the shortest ones get more seeds than they ask for.

@@ -117,7 +117,7 @@ fn with_mistake(source: &str, mistake: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs go, node and python3"]
+#[ignore = "run by the step challenges"]
 fn counters_that_log_tick_and_gossip_get_the_right_verdict() {
     let mut counters = Vec::new();
     for (name, source, mistake) in SOURCES {

@@ -101,7 +101,7 @@ fn an_exit_shows_one_node_with_its_message_and_its_own_lines() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "run by the step challenges"]
 fn a_missed_limit_shows_where_the_messages_went() {
     // With `--verbose`, the official runs come before the lost message that this node would not survive.
     let outcome = flood("False", "3d --virtual --verbose");

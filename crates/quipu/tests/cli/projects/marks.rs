@@ -335,7 +335,7 @@ fn each_starter_has_its_mark() {
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "run by the step challenges"]
 fn each_wrong_algorithm_has_its_mark() {
     let mut algorithms = Algorithm::all();
     algorithms.retain(|it| it.language == Language::Python && !it.is_correct());

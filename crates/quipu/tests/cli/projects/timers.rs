@@ -2,8 +2,6 @@
 //!
 //! The official test finds their mistakes only by luck. Challenge 4 must not depend on that.
 
-use std::env;
-
 use super::algorithms::{Algorithm, PERIODS};
 use super::habits::Habit;
 use super::quipu;
@@ -12,7 +10,7 @@ use crate::TempDir;
 const CHALLENGE: &str = "challenge 4 --virtual --bin p";
 
 #[test]
-#[ignore = "needs node"]
+#[ignore = "run by the step challenges"]
 fn a_wrong_timer_is_refused_with_its_cause() {
     for (name, period, cause) in [
         ("flush by a write", 5000, "Lost update"),
@@ -55,29 +53,21 @@ fn the_official_test_fails_a_flaky_counter_only_sometimes() {
 
 /// Checks the checker: a counter that passes the challenge must pass the official test with each seed.
 #[test]
-#[ignore = "needs node"]
+#[ignore = "run by the step luck"]
 fn no_counter_passes_the_challenge_that_the_official_test_sometimes_fails() {
-    // The step `luck` of the release suite runs all of them.
-    let (algorithms, seeds) = if env::var_os("QUIPU_EXHAUSTIVE").is_some() {
-        (
-            PERIODS.into_iter().flat_map(Algorithm::timers).collect(),
-            200,
-        )
-    } else {
-        (vec![Algorithm::timer("poll with a fence", 5000)], 20)
-    };
+    const SEEDS: u32 = 200;
 
     let mut wrong = Vec::new();
-    for algorithm in algorithms {
+    for algorithm in PERIODS.into_iter().flat_map(Algorithm::timers) {
         let name = algorithm.title();
         let dir = algorithm.project(Habit::None);
         let challenge = quipu(&dir, CHALLENGE);
         let passes = challenge.code == Some(0);
-        let failures = passes.then(|| official_failures(&dir, seeds));
+        let failures = passes.then(|| official_failures(&dir, SEEDS));
 
         let verdict = failures.map_or_else(
             || "is refused".to_owned(),
-            |failures| format!("passes, and fails {failures} of {seeds} official runs"),
+            |failures| format!("passes, and fails {failures} of {SEEDS} official runs"),
         );
         println!("{name}: {verdict}");
         if failures > Some(0) || passes != algorithm.is_correct() {
