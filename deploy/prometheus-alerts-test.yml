@@ -34,7 +34,7 @@ tests:
           - exp_labels: { severity: critical, job: quipu, instance: tokyo }
             exp_annotations:
               summary: tokyo does not answer
-              description: Clients of this site must use another one. If it is a fixed home, locks, pops and scripts fail at all sites until it returns or the home is moved.
+              description: Clients of this site must use another one. If it is a fixed home, strong keys and locks fail at all sites until it returns or the home is moved.
       - { eval_time: 10m, alertname: QuipuHomeUnavailable }
       - eval_time: 12m
         alertname: QuipuHomeUnavailable
@@ -216,7 +216,7 @@ tests:
           - exp_labels: { severity: warning, instance: paris }
             exp_annotations:
               summary: The leader paris has no spare voter
-              description: The loss of one more voter stops locks, pops and scripts at all sites. Restart or replace the missing voter. quipu members names it.
+              description: The loss of one more voter stops strong keys and locks at all sites. Restart or replace the missing voter. quipu members names it.
       - { eval_time: 9m, alertname: QuipuFailoverSuspended }
       - eval_time: 12m
         alertname: QuipuFailoverSuspended
@@ -224,7 +224,7 @@ tests:
           - exp_labels: { severity: warning, instance: lima }
             exp_annotations:
               summary: The cluster of lima has too few voters for failover
-              description: Its home is fixed, so locks, pops and scripts fail if that site crashes. Add a site or a witness, and elections begin by themselves. To keep a fixed home, run quipu home SITE --fixed.
+              description: Its home is fixed, so strong keys and locks fail if that site crashes. Add a site or a witness, and elections begin by themselves. To keep a fixed home, run quipu home SITE --fixed.
       - { eval_time: 13m, alertname: QuipuFrequentElections }
       - eval_time: 20m
         alertname: QuipuFrequentElections

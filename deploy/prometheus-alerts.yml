@@ -8,7 +8,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: Clients of this site must use another one. If it is a fixed home, locks, pops and scripts fail at all sites until it returns or the home is moved.
+          description: Clients of this site must use another one. If it is a fixed home, strong keys and locks fail at all sites until it returns or the home is moved.
       - alert: QuipuHomeUnavailable
         expr: quipu_home_up{site!="AUTO"} == 0
         for: 30s
@@ -36,14 +36,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The leader {{ $labels.instance }} has no spare voter"
-          description: The loss of one more voter stops locks, pops and scripts at all sites. Restart or replace the missing voter. quipu members names it.
+          description: The loss of one more voter stops strong keys and locks at all sites. Restart or replace the missing voter. quipu members names it.
       - alert: QuipuFailoverSuspended
         expr: quipu_election_awaits_voters == 1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "The cluster of {{ $labels.instance }} has too few voters for failover"
-          description: Its home is fixed, so locks, pops and scripts fail if that site crashes. Add a site or a witness, and elections begin by themselves. To keep a fixed home, run quipu home SITE --fixed.
+          description: Its home is fixed, so strong keys and locks fail if that site crashes. Add a site or a witness, and elections begin by themselves. To keep a fixed home, run quipu home SITE --fixed.
       - alert: QuipuForeignPeers
         expr: quipu_config_drift{check="peers"} == 1
         for: 1m

@@ -26,7 +26,7 @@ if --server does not answer.";
 /// A race is a pair of concurrent writes at two sites (replicas) whose replies cannot both come from one
 /// Redis, such as two SADD commands that both return 1. Each site counts races by key prefix since its start.
 /// This command asks all sites, and prints each prefix with the command that orders its writes. It also
-/// checks links, replication lag, clocks, the home (the leader for locks, pops and scripts), its voters and
+/// checks links, replication lag, clocks, the home (the leader for strong keys and locks), its voters and
 /// settings.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]

@@ -157,7 +157,8 @@ fn describe(site: &str, state: &HomeState, is_unwritable: bool) -> (&'static str
         HomeState::Up => return ("up", None),
         HomeState::Unreachable => (
             "unreachable",
-            "is unreachable, so locks, pops and scripts fail: if it is lost, run `quipu home SITE --force`".to_owned(),
+            "is unreachable, so strong keys and locks fail: restart the missing sites, or if they are lost, run \
+             `quipu home SITE --force`".to_owned(),
         ),
         HomeState::CatchingUp { linked, absent } if absent.is_empty() && !linked.is_empty() => {
             ("catching_up", format!("decides nothing until it has caught up with {}", list(linked)))
