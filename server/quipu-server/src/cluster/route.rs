@@ -68,10 +68,11 @@ impl Ranges {
 
     /// Returns the addresses of the other servers at which this one's clients read a range.
     ///
-    /// One is where `MOVED` leads. That avoids a suspected process of this machine, which serves its clients again at any
-    /// moment, so such a process is listed too.
+    /// One is where `MOVED` leads. That avoids a process of this machine that is suspected, or has not announced the range
+    /// yet. Such a process can serve its own clients all the same, so it is listed too.
     pub(crate) fn read_addresses(&self, range: u16) -> BTreeSet<String> {
-        let holders = self.other_holders(range).map(Holder::address);
+        let has_range = |it: &&Holder| it.ranges.contains(&range) || it.held.contains(&range);
+        let holders = self.map.all().filter(has_range).map(Holder::address);
         let siblings = holders.filter(|address| self.siblings.contains(address));
         let target = self.redirection_target(range).map(Holder::address);
         siblings.chain(target).collect()
