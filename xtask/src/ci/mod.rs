@@ -282,14 +282,15 @@ mod tests {
     }
 
     #[test]
-    fn tests_that_are_left_to_another_step_run_in_ci() {
+    fn tests_that_are_left_to_another_step_run_before_a_release() {
         let tests = rust_tests::ignored::scan(&crate::root()).unwrap();
         let steps: Vec<String> = tests.into_iter().filter_map(|test| test.step).collect();
         assert!(!steps.is_empty());
         for name in steps {
+            let mut steps = steps::CHECK.iter().chain(steps::RELEASE);
             assert!(
-                steps::CHECK.iter().any(|step| step.name == name),
-                "`{name}` is not a step of `check`"
+                steps.any(|step| step.name == name),
+                "`{name}` is a step of neither CI nor the release suite"
             );
         }
     }
