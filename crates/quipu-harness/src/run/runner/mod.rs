@@ -530,7 +530,7 @@ impl<'a> Runner<'a> {
     /// for a busy worker.
     fn invoke_due(&mut self, now: Time) -> Option<Time> {
         while let Some((worker, action)) = self.next_due_operation(now) {
-            self.invoke(worker, action, false);
+            self.invoke_with_taken(worker, action, false);
         }
         match &self.feed {
             Feed::Random { .. } => {
@@ -555,7 +555,9 @@ impl<'a> Runner<'a> {
                     return None;
                 }
 
-                let worker = self.idle_workers[choice.index(self.idle_workers.len())];
+                let worker = self
+                    .idle_workers
+                    .remove(choice.index(self.idle_workers.len()));
                 let mean = Duration::from_secs_f64(1.0 / self.options.rate);
                 // The interval starts now, as in Jepsen: operations that a delay held back are not made up for.
                 self.next_due = self.world.now() + timing.uniform(mean);
@@ -569,6 +571,7 @@ impl<'a> Runner<'a> {
                 let due = self.began + next.at <= now
                     && self.workers[next.worker as usize].open.is_none();
                 if due {
+                    self.idle_workers.retain(|idle| *idle != next.worker);
                     rest.pop_front().map(|next| (next.worker, next.action))
                 } else {
                     None
@@ -594,6 +597,13 @@ impl<'a> Runner<'a> {
 
     /// Sends a worker's request, and appends the open operation to the history.
     fn invoke(&mut self, worker: u32, action: Action, is_final: bool) {
+        self.idle_workers.retain(|idle| *idle != worker);
+        self.invoke_with_taken(worker, action, is_final);
+    }
+
+    /// Like [`Self::invoke`], for a worker that was already taken from the idle ones. Searching thousands of them for each
+    /// operation would dominate a run.
+    fn invoke_with_taken(&mut self, worker: u32, action: Action, is_final: bool) {
         if action.needs_new_client() {
             self.begin_process(worker, false);
         }
@@ -609,7 +619,6 @@ impl<'a> Runner<'a> {
         let deadline = now + timeout;
         state.open = Some((self.history.len(), deadline));
         self.deadlines.insert((deadline, worker));
-        self.idle_workers.retain(|idle| *idle != worker);
 
         self.world
             .request(state.client, node, state.msg_id, &request, shape);
