@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use quipu_testkit::{Client, Proxy, Signal, Site, signal};
+use quipu_testkit::{Client, Proxy, Signal, Site, free_ports, signal};
 
 use crate::nats::Nats;
 use crate::ranges::{KEYS, Machine};
@@ -159,16 +159,23 @@ fn a_client_reads_its_own_writes_in_a_region_with_other_processes() {
 )]
 fn a_token_is_awaited_at_a_stalled_process_of_the_machine() {
     let nats = Nats::start();
-    let start = |name: &str, cores: u16| {
+    // `MOVED` leads to the server with the lowest port.
+    let first_port = free_ports(4);
+    let start = |name: &str, offset: u16, cores: u16| {
         let log = nats.option();
-        let machine = Machine::start(&format!(
-            "--site {name} --ranges 3 --cores {cores} --consistency decisions {log}"
-        ));
+        let options =
+            format!("--site {name} --ranges 3 --cores {cores} --consistency decisions {log}");
+        let machine = Machine::start_at(first_port + offset, &options);
         holder_of(&machine, "foo").until("SET foo old", |reply| reply == "+OK");
         machine
     };
-    let [paris, tokyo] = [start("paris", 1), start("tokyo", 2)];
+    let [paris, tokyo] = [start("paris", 0, 1), start("tokyo", 2, 2)];
     let mut reader = tokyo.client(0);
+    let sibling = format!(":{}@", tokyo.port + 1);
+    let other = format!(":{}@", paris.port);
+    reader.until("CLUSTER NODES", |nodes| {
+        nodes.contains(&sibling) && nodes.contains(&other)
+    });
 
     let stalled = tokyo.process_id(1);
     let since = Instant::now();
@@ -177,9 +184,8 @@ fn a_token_is_awaited_at_a_stalled_process_of_the_machine() {
     writer.until("SET foo new", |reply| reply == "+OK");
     let token = token(&mut writer, "foo");
 
-    std::thread::sleep(Duration::from_millis(1900).saturating_sub(since.elapsed()));
     let reply = reader.call(&format!("QUIPU.READ-AFTER {token} 1"));
-    let may_be_forgotten = since.elapsed() > Duration::from_millis(2400);
+    let may_be_forgotten = since.elapsed() > Duration::from_secs(1);
     signal(stalled, Signal::CONT);
     assert!(reply == BEHIND || may_be_forgotten, "{reply}");
 }
