@@ -184,8 +184,8 @@ fn a_token_is_awaited_at_a_stalled_process_of_the_machine() {
     writer.until("SET foo new", |reply| reply == "+OK");
     let token = token(&mut writer, "foo");
 
-    let reply = reader.call(&format!("QUIPU.READ-AFTER {token} 1"));
     let may_be_forgotten = since.elapsed() > Duration::from_secs(1);
+    let reply = reader.call(&format!("QUIPU.READ-AFTER {token} 1"));
     signal(stalled, Signal::CONT);
     assert!(reply == BEHIND || may_be_forgotten, "{reply}");
 }
