@@ -3,14 +3,11 @@
 //! Everything is unpacked into memory. Decompression fails beyond [`MAX_UNPACKED_BYTES`], which for a `.tar.gz` limits
 //! the whole archive. Uncompressed files and tar archives have no limit.
 
-use std::borrow::Cow;
-
-use std::io::{self, Cursor, Read};
+use std::io::{self, Read};
 use std::ops::Range;
 
-use flate2::read::MultiGzDecoder;
-use zip::ZipArchive;
-use zip::result::ZipError;
+use flate2::bufread::{DeflateDecoder, MultiGzDecoder};
+use rawzip::{CompressionMethod, ZipArchive, ZipArchiveEntryWayfinder, ZipSliceArchive};
 
 /// The largest size in bytes of a decompressed gzip file, or of a file in a zip archive.
 pub const MAX_UNPACKED_BYTES: u64 = 512 << 20;
@@ -45,12 +42,12 @@ pub enum UnpackError {
     /// The decompressor or the tar reader failed.
     #[error("the packed file is damaged: {0}")]
     Corrupt(#[from] io::Error),
-    /// The zip reader failed.
-    #[error("the packed file is damaged: {0}")]
-    CorruptZip(#[from] ZipError),
-    /// The file list of a zip archive is missing or invalid.
+    /// A header or the file list of a zip archive is missing or invalid.
     #[error("the zip archive is damaged or truncated")]
-    InvalidZip,
+    InvalidZip(#[from] rawzip::Error),
+    /// A file in a zip archive is encrypted, or compressed with another method than Deflate.
+    #[error("the zip archive has a password or an unusual compression: unpack it first")]
+    UnsupportedZip,
     /// A tar archive ends within a file.
     #[error("the archive is truncated: unpack the rest with tar, and name the file")]
     TruncatedTar,
@@ -134,25 +131,56 @@ pub struct Archive {
 /// The still packed files of an archive. The lists are parallel to [`Archive::names`].
 #[derive(Debug)]
 enum Packed {
-    /// The archive, and the number of each file in it.
-    Zip(Box<ZipArchive<Cursor<Vec<u8>>>>, Vec<usize>),
+    Zip(ZipSliceArchive<Vec<u8>>, Vec<ZipEntry>),
     /// The archive's bytes, and the range of each file in them.
     Tar(Vec<u8>, Vec<Range<usize>>),
 }
 
+/// A file in a zip archive.
+#[derive(Debug)]
+struct ZipEntry {
+    position: ZipArchiveEntryWayfinder,
+    method: CompressionMethod,
+    is_encrypted: bool,
+}
+
+impl ZipEntry {
+    /// Unpacks the file, and verifies its size and checksum.
+    fn read(&self, zip: &ZipSliceArchive<Vec<u8>>) -> Result<File, UnpackError> {
+        let entry = zip.get_entry(self.position)?;
+        let content: Box<dyn Read> = match self.method {
+            _ if self.is_encrypted => return Err(UnpackError::UnsupportedZip),
+            CompressionMethod::STORE => Box::new(entry.data()),
+            CompressionMethod::DEFLATE => Box::new(DeflateDecoder::new(entry.data())),
+            _ => return Err(UnpackError::UnsupportedZip),
+        };
+
+        let size = Some(self.position.uncompressed_size_hint());
+        read_limited(entry.verifying_reader(content), size, MAX_UNPACKED_BYTES)
+    }
+}
+
 impl Archive {
     fn from_zip(bytes: Vec<u8>) -> Result<Self, UnpackError> {
-        // The list of files is at the end of the archive.
-        let zip = ZipArchive::new(Cursor::new(bytes)).map_err(|error| match error {
-            ZipError::InvalidArchive(_) => UnpackError::InvalidZip,
-            error => error.into(),
-        })?;
+        let mut names = Vec::new();
+        let mut entries = Vec::new();
+        let zip = ZipArchive::from_slice(bytes)?;
 
-        let file = |number| Some((normalize_name(&zip.name_for_index(number)?.ok()?)?, number));
-        let (names, numbers) = (0..zip.len()).filter_map(file).unzip();
+        for header in zip.entries() {
+            let header = header?;
+            if let Some(name) = normalize_name(header.file_path().as_bytes()) {
+                names.push(name);
+                entries.push(ZipEntry {
+                    position: header.wayfinder(),
+                    method: header.compression_method(),
+                    is_encrypted: header.flags().is_encrypted(),
+                });
+            }
+        }
+
         Ok(Self {
             names,
-            packed: Packed::Zip(Box::new(zip), numbers),
+            packed: Packed::Zip(zip, entries),
         })
     }
 
@@ -163,7 +191,7 @@ impl Archive {
 
         for entry in tar.entries()? {
             let entry = entry?;
-            let name = normalize_name(&String::from_utf8_lossy(&entry.path_bytes()));
+            let name = normalize_name(&entry.path_bytes());
             let begin = usize::try_from(entry.raw_file_position()).unwrap_or(usize::MAX);
             let end = begin.saturating_add(usize::try_from(entry.size()).unwrap_or(usize::MAX));
             if end > bytes.len() {
@@ -190,16 +218,10 @@ impl Archive {
     }
 
     /// Unpacks the file with this name, and decompresses it too if it is a gzip file. `None` if there is no such file.
-    pub fn read(&mut self, name: &str) -> Option<Result<File, UnpackError>> {
+    pub fn read(&self, name: &str) -> Option<Result<File, UnpackError>> {
         let position = self.names.iter().position(|known| known == name)?;
-        let file = match &mut self.packed {
-            Packed::Zip(zip, numbers) => match zip.by_index(numbers[position]) {
-                Ok(file) => {
-                    let size = file.size();
-                    read_limited(file, Some(size), MAX_UNPACKED_BYTES)
-                }
-                Err(error) => Err(error.into()),
-            },
+        let file = match &self.packed {
+            Packed::Zip(zip, entries) => entries[position].read(zip),
             Packed::Tar(bytes, ranges) => {
                 let bytes = bytes
                     .get(ranges[position].clone())
@@ -219,13 +241,8 @@ impl Archive {
 
 /// Normalizes a file's name to have `/` between directories. `None` for directories, and for the `._` metadata files
 /// of macOS.
-fn normalize_name(name: &str) -> Option<String> {
-    let name: Cow<'_, str> = if name.contains('\\') {
-        name.replace('\\', "/").into()
-    } else {
-        name.into()
-    };
-
+fn normalize_name(name: &[u8]) -> Option<String> {
+    let name = String::from_utf8_lossy(name).replace('\\', "/");
     let name = name.trim_start_matches("./").trim_start_matches('/');
     let last = name.rsplit('/').next()?;
     (!last.is_empty() && !last.starts_with("._")).then(|| name.to_owned())

@@ -84,7 +84,7 @@ impl Source {
         let (read, inner, archive) = match content {
             Content::File(_) if inner.is_some() => return Err(SourceError::NotAnArchive),
             Content::File(read) => (read, None, None),
-            Content::Archive(mut archive) => {
+            Content::Archive(archive) => {
                 let wanted = inner
                     .unwrap_or(Path::new(""))
                     .to_string_lossy()

@@ -429,6 +429,26 @@ fn several_histories_are_listed_and_one_can_be_named() {
 }
 
 #[test]
+fn a_zip_file_that_cannot_be_read_whole_is_refused() {
+    let dir = TempDir::new("zip");
+    let event = "{:type :invoke, :process 0, :f :generate}\n";
+    let whole = fs::read(dir.zip("whole.zip", &[("history.edn", event)])).unwrap();
+    let list = whole.windows(4).position(|magic| magic == b"PK\x01\x02");
+
+    // The offsets are those of the flags, the method and the checksum in an entry of the file list.
+    for (offset, expected) in [
+        (8, "has a password or an unusual compression"),
+        (10, "has a password or an unusual compression"),
+        (16, "is damaged"),
+    ] {
+        let mut bytes = whole.clone();
+        bytes[list.unwrap() + offset] ^= 1;
+        let error = load_error(&dir.write("changed.zip", bytes));
+        assert!(error.contains(expected), "{offset}: {error}");
+    }
+}
+
+#[test]
 fn the_path_of_a_store_selects_its_latest_run() {
     let dir = TempDir::new("store");
     let [old, new] = ["store/echo/1", "store/echo/2"];
