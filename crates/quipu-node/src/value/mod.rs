@@ -59,12 +59,12 @@ impl Value {
 
     /// Creates a map from entries.
     pub fn map<K: Into<Arc<str>>>(entries: impl IntoIterator<Item = (K, Value)>) -> Self {
-        Self::Map(Arc::new(
-            entries
-                .into_iter()
-                .map(|(key, value)| (key.into(), value))
-                .collect(),
-        ))
+        // `collect` would compile a sort for each caller's iterator.
+        let mut map = BTreeMap::new();
+        for (key, value) in entries {
+            map.insert(key.into(), value);
+        }
+        Self::Map(Arc::new(map))
     }
 
     /// The integer, if this is one of at most 128 bits.
