@@ -37,6 +37,12 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(4);
 /// also wait this long for a sync, because their authors have them on disk.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// Interval at which a *dormant* thread checks its file and the free space. The next write wakes it earlier.
+const DORMANT_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The time after a sync from which the thread of a WAL without further records is dormant.
+const DORMANT_AFTER: Duration = Duration::from_secs(2);
+
 /// Maximum number of bytes that the main thread writes itself.
 const MAX_INLINE_WRITE: usize = 256 << 10;
 
@@ -117,6 +123,8 @@ struct DiskState {
     has_sync_request: AtomicBool,
     /// True if other sites wait for a sync, before they free memory.
     is_sync_overdue: AtomicBool,
+    /// True while the WAL thread waits for [`DORMANT_POLL_INTERVAL`].
+    is_dormant: AtomicBool,
     /// True while the status has an error. Every write command checks this, so it takes no lock.
     has_error: AtomicBool,
     /// The number of the WAL thread's unfinished jobs, plus the running syncs, including the compactor's. The main
@@ -229,6 +237,7 @@ impl Disk {
             status: Mutex::default(),
             has_sync_request: AtomicBool::default(),
             is_sync_overdue: AtomicBool::default(),
+            is_dormant: AtomicBool::default(),
             has_error: AtomicBool::default(),
             busy_count: AtomicU64::default(),
             writer: Mutex::new(writer),
@@ -282,6 +291,8 @@ impl Disk {
             let memory = records.memory() as u64;
             state.queued_memory.fetch_add(memory, Ordering::SeqCst);
             self.send(DiskJob::Append(std::mem::take(records), is_urgent));
+        } else if state.is_dormant.swap(false, Ordering::Relaxed) {
+            self.send(DiskJob::Append(Rope::default(), false));
         }
     }
 
@@ -482,7 +493,7 @@ impl WalThread {
 
     fn run(mut self, inbox: &Receiver<DiskJob>, on_idle: fn()) {
         loop {
-            let first = match inbox.recv_timeout(POLL_INTERVAL) {
+            let first = match inbox.recv_timeout(self.next_poll()) {
                 Ok(job) => Some(job),
                 Err(RecvTimeoutError::Timeout) => {
                     on_idle();
@@ -526,6 +537,22 @@ impl WalThread {
             self.state.busy_count.fetch_sub(jobs, Ordering::Release);
             self.publish_progress();
             self.state.gauge.refresh(self.written());
+        }
+    }
+
+    /// Decides whether the thread is dormant, and returns the time for which it waits for a job.
+    fn next_poll(&self) -> Duration {
+        // Under this lock, an inline write either is seen here, or sees the flag afterwards.
+        let writer = lock(&self.state.writer);
+        let is_dormant = writer.synced() == writer.end()
+            && self.last_sync.elapsed() >= DORMANT_AFTER
+            && !self.state.has_error.load(Ordering::Relaxed);
+        self.state.is_dormant.store(is_dormant, Ordering::Relaxed);
+
+        if is_dormant {
+            DORMANT_POLL_INTERVAL
+        } else {
+            POLL_INTERVAL
         }
     }
 
@@ -678,5 +705,31 @@ impl WalThread {
             self.state.set_error(None);
             self.state.progress.send_modify(|_| {});
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::recovery::recover;
+
+    #[test]
+    fn an_inline_write_wakes_a_dormant_thread() {
+        let dir = quipu_testkit::temp_dir();
+        // Without syncs, the thread cannot become dormant again.
+        let config = Config {
+            fsync: Fsync::No,
+            ..Config::default()
+        };
+        let recovered = recover(&config, dir.path(), 1, &|_| {}).unwrap();
+        let disk = recovered.wal.disk();
+        let is_dormant = || disk.state.is_dormant.load(Ordering::Relaxed);
+
+        disk.wait_for_sync(Duration::from_secs(60));
+        quipu_testkit::wait_for("a dormant thread", || is_dormant().then_some(()));
+
+        disk.append(&mut Rope::from(b"record".to_vec()), false);
+        assert_eq!(disk.written(), disk.sent());
+        assert!(!is_dormant());
     }
 }
