@@ -235,6 +235,8 @@ pub(super) const RELEASE: &[Step] = &[
         &[PYTHON, macos::ZIG, Tool::RustTarget(MACOS)], macos::check).reading(RUST).computing(),
     step("first-run", "Run the README's first command, which builds without the server",
         &[], readme::check_first_run).reading(HARNESS.with(&["README.md"])),
+    step("plain-tests", "Run the README's `cargo test`, in which nothing is optimized", &[], rust_tests::check_plain)
+        .reading(RUST),
     step("features", "Clippy on the program and the library without their features", &[], clippy_without_features)
         .reading(RUST).computing(),
     step("firefox", "Follow a learner through the course in Firefox", FIREFOX_TOOLS, web::check_firefox)

@@ -113,6 +113,13 @@ fn run_tests(root: &Path, mut tests: Command) -> Result<()> {
     run(&mut tests).map_err(|_| anyhow!("tests have failed; their names and output are above"))
 }
 
+/// Runs `cargo test` as a user does. It has a directory of its own, because other steps run `target/debug/quipu`.
+pub(crate) fn check_plain(root: &Path) -> Result<()> {
+    run(cargo(root)
+        .args(["test", "--quiet", "--locked"])
+        .env("CARGO_TARGET_DIR", root.join("target/plain")))
+}
+
 /// Runs the examples in the documentation, which nextest leaves out.
 pub(crate) fn check_doctests(root: &Path) -> Result<()> {
     run(cargo_test(root).args(["--doc", "--quiet"]))
