@@ -249,7 +249,7 @@ mod tests {
         let arguments = lines.filter_map(|line| line.strip_prefix("timed cargo xtask check "));
         let steps: Vec<_> = arguments.flat_map(|argument| names(&[argument])).collect();
         assert_eq!(steps, names(&[]));
-        assert!(script.contains("\ntimed cargo test\n"));
+        assert!(script.contains("/xtask/rustc-wrapper.sh\" timed cargo test\n"));
     }
 
     #[test]
