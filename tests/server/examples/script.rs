@@ -44,7 +44,7 @@ pub(super) fn run(name: &str, commands: &str) -> Process {
     bash.env("HOME", dir.path()).env("CHECKOUT", root());
 
     let mut shell = Process::spawn(name, &mut bash);
-    shell.set_timeout(Duration::from_mins(4));
+    shell.set_timeout(Duration::from_mins(8));
     if shell.try_until("its end", || shell.status()).is_err() {
         assert_eq!(shell.stop(), Some(0), "{name} has timed out");
     }

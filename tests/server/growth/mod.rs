@@ -174,7 +174,7 @@ fn drain(machine: &Machine, options: &str) {
 }
 
 #[test]
-#[ignore = "needs nats-server-2.12 and openssl"]
+#[ignore = "run by the step scenarios"]
 fn one_server_grows_to_four_machines_without_losing_a_count() {
     let mut ann = Machine::in_production("--site ann");
     let port = ann.port;

@@ -20,31 +20,31 @@ const BYSTANDERS: [&str; 4] = ["bar", "foo", "session:1", "session:2"];
 const JOBS: usize = 4000;
 
 #[test]
-#[ignore = "needs nats-server-2.12 and openssl"]
+#[ignore = "run by the step scenarios"]
 fn every_pair_of_features_survives_a_restart() {
     check_all(Operation::Restart);
 }
 
 #[test]
-#[ignore = "needs nats-server-2.12 and openssl"]
+#[ignore = "run by the step scenarios"]
 fn every_pair_of_features_survives_a_restore() {
     check_all(Operation::Restore);
 }
 
 #[test]
-#[ignore = "needs nats-server-2.12 and openssl"]
+#[ignore = "run by the step scenarios"]
 fn every_pair_of_features_survives_a_move() {
     check_all(Operation::Move);
 }
 
 #[test]
-#[ignore = "needs nats-server-2.12 and openssl"]
+#[ignore = "run by the step scenarios"]
 fn every_pair_of_features_survives_the_replacement_of_a_site() {
     check_all(Operation::Forget);
 }
 
 #[test]
-#[ignore = "needs nats-server-2.12 and openssl"]
+#[ignore = "run by the step scenarios"]
 fn every_pair_of_features_survives_a_flush() {
     check_all(Operation::Flush);
 }

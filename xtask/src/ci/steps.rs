@@ -19,8 +19,8 @@ use crate::release::{packages, previous};
 use crate::style::{format, lint, tidy};
 use crate::tools::toolchain::{MACOS, WASM};
 use crate::tools::{
-    self, CC, CHROMIUM, GIT, GO, JDK, NATS, NGINX, NODE, NPM, PYTHON, PYTHON_CLIENTS, REDIS_CLI,
-    RUBY, Tool,
+    self, CC, CHROMIUM, GIT, GO, JDK, NATS, NATS_STRICT, NGINX, NODE, NPM, PYTHON, PYTHON_CLIENTS,
+    REDIS_CLI, RUBY, Tool,
 };
 use crate::verify::seeds::{self, SeedOptions};
 use crate::verify::{museum, proofs};
@@ -88,6 +88,7 @@ const FIREFOX_TOOLS: &[Tool] = &[
     WEB_MODULES,
     Tool::RustTarget(WASM),
 ];
+const SCENARIO_TOOLS: &[Tool] = &[NATS_STRICT, Tool::Debian("openssl", "openssl")];
 const NPM_TOOLS: &[Tool] = &[
     NODE,
     NPM,
@@ -220,6 +221,8 @@ pub(super) const RELEASE: &[Step] = &[
         &[CC, GO, JDK, NODE, PYTHON, RUBY], verdicts).reading(HARNESS),
     step("luck", "Run the official test with 200 seeds on each counter with a timer that passes challenge 4", &[NODE], luck)
         .reading(COURSE).computing(),
+    step("scenarios", "Grow a server to four machines, and run one combination of features through each operation",
+        SCENARIO_TOOLS, scenarios).reading(SERVER),
     step("samples", "Run the server's simulator without CI's ceiling on seeds", &[], samples)
         .reading(Inputs::of(groups::STORE)).computing(),
     step("new-seeds", "Run the server's simulator on new, random seeds for 15 minutes", &[], new_seeds)
@@ -272,7 +275,7 @@ pub(super) const LONG: &[Step] = &[
     step("failover", "Run `quipu test` against an elected home under faults",
         &[], |root| check_interop(root, &["failover"])).reading(CODE),
     step("pairs", "Run every pair of the server's features through each operation",
-        &[NATS, Tool::Debian("openssl", "openssl")], pairs).reading(CODE),
+        SCENARIO_TOOLS, pairs).reading(CODE),
     step("soak", "Ten minutes of BullMQ and rate limiters, with flat memory, disk and CPU time",
         &[], |root| check_interop(root, &["soak"])).reading(CODE),
     step("laws", "1,000 random executions of each data type, and the long exhaustive searches", &[], laws)
@@ -394,22 +397,28 @@ fn verdicts(root: &Path) -> Result<()> {
 
 /// Step `challenges`: runs the longest tests of the command line.
 fn challenges(root: &Path) -> Result<()> {
-    cli_tests_of(root, "challenges")
+    run(&mut tests_of_step(root, "cli", "challenges")?)
 }
 
 /// Step `luck`: compares the verdicts of challenge 4 with many runs of its official test.
 fn luck(root: &Path) -> Result<()> {
-    cli_tests_of(root, "luck")
+    run(&mut tests_of_step(root, "cli", "luck")?)
 }
 
-/// Runs the tests of the command line whose attribute `ignore` names this step.
-fn cli_tests_of(root: &Path, step: &str) -> Result<()> {
+/// Step `scenarios`: runs the tests with the most server processes.
+fn scenarios(root: &Path) -> Result<()> {
+    run(tests_of_step(root, "serve", "scenarios")?.env("QUIPU_COMBINATIONS", "1"))
+}
+
+/// Returns a command that runs those tests of a test program whose attribute `ignore` names this step.
+fn tests_of_step(root: &Path, program: &str, step: &str) -> Result<Command> {
     let mut tests = ignored::scan(root)?;
     tests.retain(|test| test.step.as_deref() == Some(step));
     ensure!(!tests.is_empty(), "no test names the step `{step}`");
 
-    let names = tests.into_iter().map(|test| test.name);
-    run(rust_tests::runner_without_timeout(root, "cli")?.args(names))
+    let mut runner = rust_tests::runner_without_timeout(root, program)?;
+    runner.args(tests.into_iter().map(|test| test.name));
+    Ok(runner)
 }
 
 /// Step `samples`: no search has a ceiling here, and the shortest ones get more seeds than they ask for.

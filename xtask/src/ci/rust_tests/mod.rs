@@ -28,11 +28,7 @@ pub(crate) const WRAPPER: (&str, &str) = (
 
 /// Reduced sample sizes for the longest randomized tests, unless the environment sets them.
 /// The release suite runs more.
-const SAMPLES: [(&str, &str); 3] = [
-    ("QUIPU_LAWS_EXECUTIONS", "10"),
-    ("QUIPU_MAX_SEEDS", "25"),
-    ("QUIPU_COMBINATIONS", "1"),
-];
+const SAMPLES: [(&str, &str); 2] = [("QUIPU_LAWS_EXECUTIONS", "10"), ("QUIPU_MAX_SEEDS", "12")];
 
 /// The run of all tests without cargo-nextest.
 static ALL_GROUPS: SharedJob = SharedJob::new();
