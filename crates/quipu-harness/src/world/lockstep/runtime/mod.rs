@@ -303,6 +303,8 @@ impl Runtime {
         node.prepend("NODE_OPTIONS", options.into(), " ");
         // With one thread, asynchronous file operations complete in the order of their calls.
         node.set("UV_THREADPOOL_SIZE", "1");
+        // Node would read this file in the background, and an open file prevents the reuse of a process.
+        node.set("NODE_EXTRA_CA_CERTS", "");
         Ok(Self {
             may_be_wrapper: true,
             ..Self::new(node, "JavaScript", fingerprint)
