@@ -7,8 +7,8 @@ use std::process::{Child, Command, Stdio};
 
 use crate::{Outcome, TempDir};
 
-/// Starts `quipu`, interrupts it after its first progress line, and waits for its end.
-fn run_and_interrupt(dir: &TempDir, args: &str) -> Outcome {
+/// Starts `quipu`, interrupts it after the first progress line that `is_due` accepts, and waits for its end.
+fn run_and_interrupt(dir: &TempDir, args: &str, is_due: fn(&str) -> bool) -> Outcome {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
     command.args(args.split_whitespace()).current_dir(&dir.0);
     let mut child = command
@@ -19,7 +19,9 @@ fn run_and_interrupt(dir: &TempDir, args: &str) -> Outcome {
 
     let mut reader = BufReader::new(child.stderr.take().unwrap());
     let mut stderr = String::new();
-    reader.read_line(&mut stderr).unwrap();
+    while !stderr.lines().last().is_some_and(is_due) {
+        assert_ne!(reader.read_line(&mut stderr).unwrap(), 0, "{stderr}");
+    }
     interrupt(&child);
     reader.read_to_string(&mut stderr).unwrap();
 
@@ -48,6 +50,7 @@ fn an_interrupted_exploration_gives_the_rate_so_far() {
     let outcome = run_and_interrupt(
         &dir,
         "explore --node cas --seeds 1000000 --time-limit 2 --jobs 1",
+        |_| true,
     );
     assert_eq!(outcome.code, Some(130), "{outcome:?}");
     assert!(outcome.line("failed").contains(" = "), "{outcome:?}");
@@ -66,7 +69,12 @@ fn an_interrupted_test_reports_its_history_and_ends_its_nodes() {
         "/../../examples/nodes/gossip_counter.py"
     );
     let test = "test -w g-counter --node-count 2 --rate 50 --time-limit 600 --out run --bin";
-    let outcome = run_and_interrupt(&dir, &format!("{test} {program}"));
+    let outcome = run_and_interrupt(&dir, &format!("{test} {program}"), |line| {
+        let succeeded = line
+            .split_once("load: ")
+            .and_then(|(_, rest)| rest.split(' ').next());
+        succeeded.is_some_and(|count| count.parse::<u32>().unwrap() > 100)
+    });
 
     assert_eq!(outcome.code, Some(130), "{outcome:?}");
     assert!(
