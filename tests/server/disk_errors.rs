@@ -184,3 +184,22 @@ fn a_site_that_cannot_write_still_sends_what_a_returning_site_lacks() {
     paris.limit_file_size("unlimited");
     paris.client().until("EXISTS late", |reply| reply == ":1");
 }
+
+#[test]
+#[ignore = "slow: waits in real time"]
+fn a_write_that_the_disk_lacks_is_never_shown_and_its_clients_are_disconnected() {
+    let site = Site::start("paris", "");
+    site.client().expect(&[("SET saved 1", "+OK")]);
+    site.limit_file_size("0");
+
+    let [mut writer, mut reader] = [site.client(), site.client()];
+    writer.send(b"SET unsaved 1\r\n");
+    site.until_reported("the write-ahead log cannot be written");
+    reader.send(b"GET unsaved\r\n");
+    site.client().expect(&[("GET saved", "\"1\"")]);
+
+    for mut client in [writer, reader] {
+        client.set_timeout(2 * quipu_testkit::TIMEOUT);
+        assert_eq!(client.read_until_closed(), "");
+    }
+}

@@ -239,7 +239,7 @@ impl Cluster {
         dependency
     }
 
-    /// Sends the reply to a write. `receive` runs when the host releases it, or never if the process ends before.
+    /// Sends the reply to a write. `receive` runs when the host releases it, or never if the process ends or the host gives up.
     pub(crate) fn reply_to_write(&mut self, at: usize, receive: impl FnOnce(&mut Self) + 'static) {
         let dependency = self.finish_write(at);
         self.reply(at, dependency, receive);
@@ -496,7 +496,7 @@ impl Cluster {
             Action::WakeLink(name) => self.flush_link(at, name),
             Action::WakeAllLinks => self.wake_links(at, 0),
             Action::Committed => self.end_commit(at),
-            Action::ResumeWrites => {}
+            Action::Disconnect(_) | Action::ResumeWrites => {}
         }
     }
 

@@ -136,6 +136,11 @@ impl Outgoing {
         self.holds.update(|holds| holds + 1);
     }
 
+    /// Closes the connection, and keeps its hold.
+    pub(crate) fn disconnect(&self) {
+        self.client.kill();
+    }
+
     /// Releases one hold. The last release sends as much as the socket accepts, and wakes the connection's task to
     /// send the rest.
     pub(crate) fn release(&self) {

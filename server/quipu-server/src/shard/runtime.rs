@@ -96,6 +96,7 @@ impl Shard {
             match action {
                 Action::Effect(effect) => self.apply_effect(global, effect),
                 Action::Release(outgoing) => outgoing.release(),
+                Action::Disconnect(outgoing) => outgoing.disconnect(),
                 Action::Commit => self.request_commit(),
                 Action::Committed => self.end_commit(global),
                 Action::Progress => self.notify_progress(),

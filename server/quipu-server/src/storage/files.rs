@@ -69,7 +69,7 @@ impl OpenFile {
             return Ok(());
         }
         Err(io::Error::other(format!(
-            "`{}` was deleted, moved or replaced",
+            "`{}` was deleted, moved or replaced: to keep the keys, make sure that its directory exists, and send SAVE",
             path.display()
         )))
     }

@@ -108,6 +108,8 @@ pub enum Action<C> {
     Effect(Effect),
     /// Send this client's [held](Host::hold) replies, unless it is held several times and another release is outstanding.
     Release(C),
+    /// Close this client's connection, and never send its held replies. The WAL is stuck.
+    Disconnect(C),
     /// Call [`Host::commit`] soon, and then [`Host::save_snapshot_chunk`] until it returns false.
     Commit,
     /// A commit has ended. Send the notifications that are collected for each commit, before the replies.
@@ -125,6 +127,9 @@ pub enum Action<C> {
 impl<D: Disk, C> Host<D, C> {
     /// Creates the host of a site that was recovered from this WAL. Call [`Host::tick`] before serving clients.
     pub fn new(mut site: Site, wal: D) -> Self {
+        // The recovered keys can be read even if the first new frame cannot be written.
+        site.store.dirty.on_commit(wal.end().0);
+
         Self {
             space: Space::new(site.replica.settings().snapshot_every),
             absences: AbsenceRecord::recover(&mut site, &wal),

@@ -6,12 +6,18 @@
 //!
 //! No crash undoes a committed entry of an elected home, so a reply about strong keys does not wait for this site's copy.
 //! Other keys are read locally, and a restarted site would miss the entry until it has caught up.
+//!
+//! While the disk fails, other reads go on, but writes and reads of dirty strong keys wait. If it does not recover, their
+//! clients are disconnected: no reply would be true, because the changes may or may not survive.
 
 use quipu_store::{CommandSpec, Database, Mode, flag};
 
 use super::{Action, Disk, Durability, Host};
 use crate::home::routing::has_only_strong_keys;
-use crate::protocol::{Task, WalOffset};
+use crate::protocol::{MonotonicTime, Task, WalOffset};
+
+/// The time for which a reply waits for a stuck WAL, in milliseconds.
+const STUCK_TIMEOUT: u64 = 30_000;
 
 /// The changes on which the next replies of one client depend.
 #[derive(Clone, Copy, Debug, Default)]
@@ -23,6 +29,8 @@ pub struct Dependency {
     preceding: WalOffset,
     /// True if the client has read something that must be linearizable.
     is_linearizable: bool,
+    /// True if that read may have shown a change that is not durable.
+    has_dirty_read: bool,
     shown: ShownKeys,
 }
 
@@ -45,6 +53,7 @@ impl Dependency {
     /// Records that a script has ended. Scripts are linearizable, so a kill must not undo what it has read.
     pub const fn record_script(&mut self) {
         self.is_linearizable = true;
+        self.has_dirty_read = true;
         self.record_access();
     }
 
@@ -68,11 +77,13 @@ pub(super) struct HeldReply<C> {
     dependency: Dependency,
     /// The end of the changes that the replies can show. Unknown until the commit that follows the commands.
     pub(super) position: Option<WalOffset>,
+    /// The time since which the replies wait for a stuck WAL.
+    stuck_since: Option<MonotonicTime>,
 }
 
 impl<C> HeldReply<C> {
-    /// Returns true if the WAL is `durable` far enough. If it `is_stuck`, only the client's own changes count.
-    fn is_due(&self, durable: WalOffset, is_stuck: bool) -> bool {
+    /// Returns true if the WAL is `durable` far enough. If `skips_others`, only the client's own changes count.
+    fn is_due(&self, durable: WalOffset, skips_others: bool) -> bool {
         let Some(position) = self.position else {
             return false;
         };
@@ -82,7 +93,7 @@ impl<C> HeldReply<C> {
             wrote, preceding, ..
         } = self.dependency;
         let own = if wrote <= position { wrote } else { preceding };
-        durable >= position || (is_stuck && durable >= own)
+        durable >= position || (skips_others && durable >= own)
     }
 }
 
@@ -134,9 +145,10 @@ impl<D: Disk, C> Host<D, C> {
             return;
         }
 
+        let is_strong = |key: &[u8]| self.site.home_map().mode_of(key) == Mode::Strong;
         dependency.record_access();
-        dependency.is_linearizable |=
-            has_key(&|key| self.site.home_map().mode_of(key) == Mode::Strong);
+        dependency.is_linearizable |= has_key(&is_strong);
+        dependency.has_dirty_read |= has_key(&|key| is_dirty(key) && is_strong(key));
     }
 
     /// Returns true if a client's replies must be [held](Self::hold).
@@ -164,6 +176,7 @@ impl<D: Disk, C> Host<D, C> {
             client,
             dependency,
             position: None,
+            stuck_since: None,
         });
     }
 
@@ -205,8 +218,6 @@ impl<D: Disk, C> Host<D, C> {
         self.release_publications();
 
         let mut durable = self.wal.durable();
-        // Reads go on while the WAL is stuck, so they cannot wait for the writes of others.
-        let mut is_stuck = self.wal.has_error();
 
         // A power cut must not undo a sale or an interim decision, whatever the durability of other writes.
         if self.site.replica.holdback().awaits_sync(&self.wal) {
@@ -214,15 +225,34 @@ impl<D: Disk, C> Host<D, C> {
         }
         if self.wal.durability() == Durability::SharedLog {
             let confirmed = self.site.shared_log_confirmed_offset();
-            is_stuck |= confirmed.is_none();
             durable = durable.min(confirmed.unwrap_or(WalOffset::ZERO));
         }
 
         self.site.store.dirty.on_durable(durable.0);
-        let due = self
-            .held
-            .extract_if(.., |held| held.is_due(durable, is_stuck));
+
+        // Reads go on while the WAL is stuck, so they cannot wait for the writes of others. The exception is a read of a
+        // change that a restart would undo.
+        let (has_error, lacks_shared_log) = (self.wal.has_error(), self.lacks_shared_log());
+        let due = self.held.extract_if(.., |held| {
+            let skips_others = if has_error {
+                !held.dependency.has_dirty_read
+            } else {
+                lacks_shared_log
+            };
+            held.is_due(durable, skips_others)
+        });
         self.actions
             .extend(due.map(|held| Action::Release(held.client)));
+    }
+
+    /// Gives up the replies for which the WAL has been stuck too long.
+    pub(super) fn time_out_replies(&mut self, is_stuck: bool, now: MonotonicTime) {
+        let overdue = self.held.extract_if(.., |held| {
+            held.stuck_since = is_stuck.then(|| held.stuck_since.unwrap_or(now));
+            held.stuck_since
+                .is_some_and(|since| now.since(since) >= STUCK_TIMEOUT)
+        });
+        self.actions
+            .extend(overdue.map(|held| Action::Disconnect(held.client)));
     }
 }

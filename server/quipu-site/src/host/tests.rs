@@ -205,13 +205,17 @@ fn the_position_of_a_write_lies_after_the_frames_that_were_sealed_before_it() {
     assert!(set(&mut host, 1).wrote() > first + 1000);
 }
 
-/// Returns true if the reply to a read would be held.
-fn must_wait(host: &TestHost, line: &str) -> bool {
+fn dependency_of_read(host: &TestHost, line: &str) -> Dependency {
     let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
     let command = CommandSpec::find(&args).unwrap();
     let mut dependency = Dependency::default();
     host.record_read(&mut dependency, Database::STORED, command, &args[1..]);
-    host.must_hold(dependency)
+    dependency
+}
+
+/// Returns true if the reply to a read would be held.
+fn must_wait(host: &TestHost, line: &str) -> bool {
+    host.must_hold(dependency_of_read(host, line))
 }
 
 #[test]
@@ -255,6 +259,70 @@ fn a_read_waits_only_for_the_syncs_of_its_own_keys() {
 
     commit(&mut host, "FLUSHALL");
     assert_eq!(waits(&host), [true; 4]);
+}
+
+/// Returns a host whose disk has failed after it has saved the strong key `old`, and before it has saved `key`.
+fn host_with_unsaved_key() -> TestHost {
+    let mut host = host();
+    host.site.store.set_mode(b"", Some(Mode::Strong));
+    call(&mut host.site.store, Database::STORED, "SET old 1");
+    host.commit(IDLE);
+
+    host.wal.has_error = true;
+    let wrote = set(&mut host, 1);
+    host.hold("writer", wrote);
+    host.commit(IDLE);
+    host
+}
+
+/// Holds the reply to a read, and commits. The command line names the client.
+fn hold_read(host: &mut TestHost, line: &'static str) {
+    let dependency = dependency_of_read(host, line);
+    host.hold(line, dependency);
+    host.commit(IDLE);
+}
+
+#[test]
+fn a_failed_disk_hides_only_the_strong_keys_that_it_lacks() {
+    let mut host = host_with_unsaved_key();
+    for (line, is_answered) in [
+        ("GET old", true),
+        ("SORT_RO old", true),
+        ("GET key", false),
+        ("MGET old key", false),
+    ] {
+        hold_read(&mut host, line);
+        let is_released = actions(&mut host).contains(&Action::Release(line));
+        assert_eq!(is_released, is_answered, "{line}");
+    }
+
+    host.wal.has_error = false;
+    host.commit(IDLE);
+    assert!(actions(&mut host).contains(&Action::Release("GET key")));
+}
+
+#[test]
+fn a_client_is_disconnected_when_it_has_waited_30_seconds_for_a_failed_disk() {
+    let mut host = host_with_unsaved_key();
+    let disconnected_at = |host: &mut TestHost, millis| {
+        tick_with_free(host, 100, millis);
+        let mut actions = actions(host);
+        actions.retain(|action| matches!(action, Action::Disconnect(_)));
+        actions
+    };
+
+    assert_eq!(disconnected_at(&mut host, 1000), []);
+    hold_read(&mut host, "GET key");
+    assert_eq!(disconnected_at(&mut host, 30_000), []);
+    assert_eq!(
+        disconnected_at(&mut host, 31_000),
+        [Action::Disconnect("writer")]
+    );
+    assert_eq!(
+        disconnected_at(&mut host, 60_000),
+        [Action::Disconnect("GET key")]
+    );
+    assert!(!host.has_held_replies());
 }
 
 #[test]

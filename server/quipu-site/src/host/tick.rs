@@ -32,11 +32,13 @@ impl<D: Disk, C> Host<D, C> {
         self.tick_space(cx);
 
         // A site with a stuck disk does not lead, campaign, vote or accept Raft entries.
-        let is_stuck = self.is_disk_stuck(cx.now.monotonic) || self.space.refuses_entries();
-        self.site.election.set_unwritable(is_stuck);
+        let is_stuck = self.is_disk_stuck(cx.now.monotonic);
+        let is_unwritable = is_stuck || self.space.refuses_entries();
+        self.site.election.set_unwritable(is_unwritable);
 
         self.step(Input::Tick, cx);
         self.commit(cx);
+        self.time_out_replies(is_stuck || self.lacks_shared_log(), cx.now.monotonic);
 
         // No site frees metadata before this one has synced.
         let is_overdue = self.site.replica.on_disk().is_overdue(cx.now.monotonic);
