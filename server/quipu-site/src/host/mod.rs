@@ -44,6 +44,7 @@ mod tick;
 use std::collections::VecDeque;
 
 use quipu_crdt::NodeName;
+use quipu_store::DirtyKeys;
 
 use crate::protocol::{
     Effect, EngineReply, Input, Message, MonotonicTime, Now, SnapshotStep, WalOffset,
@@ -127,8 +128,10 @@ pub enum Action<C> {
 impl<D: Disk, C> Host<D, C> {
     /// Creates the host of a site that was recovered from this WAL. Call [`Host::tick`] before serving clients.
     pub fn new(mut site: Site, wal: D) -> Self {
-        // The recovered keys can be read even if the first new frame cannot be written.
-        site.store.dirty.on_commit(wal.end().0);
+        // A site that starts on a full disk cannot sync its WAL again. Its keys can be read, because the next start finds them too.
+        if wal.has_error() {
+            site.store.dirty = DirtyKeys::none();
+        }
 
         Self {
             space: Space::new(site.replica.settings().snapshot_every),

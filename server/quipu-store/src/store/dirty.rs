@@ -33,6 +33,14 @@ impl Default for DirtyKeys {
 }
 
 impl DirtyKeys {
+    /// Returns the empty set.
+    pub fn none() -> Self {
+        Self {
+            open: NO_KEYS,
+            ..Self::default()
+        }
+    }
+
     /// Returns false if all changes under a stored name are durable.
     #[inline]
     pub fn may_contain(&self, name: &[u8]) -> bool {
