@@ -6,14 +6,13 @@ import { dirname, resolve, sep } from "node:path";
 import ts from "typescript";
 
 /** Directories that a clean clone lacks. The compiler never sees them, so the result does not depend on earlier builds. */
-const hidden = ["web/module", "npm/dist", "npm/node_modules", "npm/bench/browsers/node_modules"].map((directory) => resolve(directory) + sep);
+const hidden = ["web/module", "npm/dist", "npm/node_modules"].map((directory) => resolve(directory) + sep);
 
 /** Modules that the WebAssembly builds generate. */
 const generated = /\/(quipu_web|quipu_js|classes|packed)\.js$|\/dist\/|^quipu-crdt($|\/)/;
 
-/** Packages that only `cargo xtask npm` or a benchmark installs. */
-const npmPackages = ["npm/package.json", "npm/bench/browsers/package.json"]
-  .flatMap((manifest) => Object.keys(JSON.parse(readFileSync(manifest, "utf8")).devDependencies));
+/** Packages that only `cargo xtask npm` installs. */
+const npmPackages = Object.keys(JSON.parse(readFileSync("npm/package.json", "utf8")).devDependencies);
 
 /** The error code of "Cannot find module". */
 const moduleNotFound = 2307;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
 import { application } from "../../../examples/notes/server.js";
-import { codeLines } from "../../bench/browsers/lines.js";
+import { codeLines } from "./lines.js";
 import { click, notes, status } from "./examples.js";
 import { loseNextReply, profile, start, tab } from "./pages.js";
 import { eventually, redis } from "./support.js";

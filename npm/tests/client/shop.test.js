@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { Cart } from "quipu-crdt";
 import { application } from "../../../examples/shop/server.js";
 import { openWarehouse } from "../../../examples/shop/warehouse.js";
-import { codeLines } from "../../bench/browsers/lines.js";
+import { codeLines } from "./lines.js";
 import { click, shop, status } from "./examples.js";
 import { loseNextReply, profile, start, tab } from "./pages.js";
 import { device, eventually, newStorage, redis } from "./support.js";
