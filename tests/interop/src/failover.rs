@@ -67,9 +67,9 @@ enum System {
 
 /// Each system with its name on the command line and in the table.
 const SYSTEMS: [(System, &str, &str); 4] = [
-    (System::Fixed, "fixed", "Quipu, fixed home"),
-    (System::Elected, "elected", "Quipu, elected home"),
-    (System::Strong, "strong", "Quipu, elected home, `strong`"),
+    (System::Fixed, "fixed", "Quipu, `decisions`, fixed home"),
+    (System::Elected, "elected", "Quipu, `decisions`"),
+    (System::Strong, "strong", "Quipu"),
     (System::Sentinel, "sentinel", "Valkey with Sentinel"),
 ];
 

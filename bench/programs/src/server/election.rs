@@ -59,7 +59,6 @@ impl Sites {
             let is_first = servers.is_empty();
 
             let mut args = vec![&*program, "serve", "--site", name, "--data", &data];
-            args.extend(["--consistency", "decisions", "--fsync", "everysec"]);
             if !is_first {
                 args.extend(["--peer", &home_address]);
             } else if !is_elected {
