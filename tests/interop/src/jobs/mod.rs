@@ -32,6 +32,13 @@ const AT_MOST_ONCE_QUEUES: [&str; 2] = ["celery", "sidekiq"];
 /// killed.
 const REDELIVERING_QUEUES: [&str; 4] = ["bull", "bullmq", "laravel", "rq"];
 
+/// Queues whose workers subscribe to a channel. A change of the leader disconnects subscribers, and such a worker then
+/// returns its current job to the queue, even if it finishes that job.
+const SUBSCRIBING_QUEUES: [&str; 1] = ["celery"];
+
+/// The number of workers at the sites that survive the kill of the home.
+const SURVIVING_WORKERS: usize = 2;
+
 /// Queues whose workers exit when a command on keys fails, and expect a service manager to restart them. With
 /// `--outages`, the workers of all other queues must survive.
 const EXITING_QUEUES: [&str; 3] = ["celery", "laravel", "rq"];
@@ -95,7 +102,9 @@ pub(crate) fn run(root: &Path, options: &Options, scripts: &[Script]) -> Result<
 
 /// Returns the numbers of jobs that a queue may lose and repeat.
 fn tolerance(package: &str, kills_home: bool) -> (usize, usize) {
-    if kills_home {
+    if kills_home && SUBSCRIBING_QUEUES.contains(&package) {
+        (0, SURVIVING_WORKERS)
+    } else if kills_home {
         // The worker at the killed home cannot acknowledge its job.
         (0, usize::from(REDELIVERING_QUEUES.contains(&package)))
     } else {
