@@ -198,6 +198,10 @@ fn a_write_that_the_disk_lacks_is_never_shown_and_its_clients_are_disconnected()
     reader.send(b"GET unsaved\r\n");
     site.client().expect(&[("GET saved", "\"1\"")]);
 
+    // `quipu doctor` sends this call of a write command, which only reads.
+    let modes = site.client().call("QUIPU.CONSISTENCY");
+    assert!(modes.to_lowercase().contains("strong"), "{modes}");
+
     for mut client in [writer, reader] {
         client.set_timeout(2 * quipu_testkit::TIMEOUT);
         assert_eq!(client.read_until_closed(), "");

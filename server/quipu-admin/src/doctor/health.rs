@@ -326,7 +326,7 @@ fn disk_errors(site: &SiteStatus) -> Option<Finding> {
         Warning,
         "disk",
         summary,
-        "The disk is full or failing. The server's log has the errors.",
+        "The disk is full or failing, or the directory is gone. The server's log has the errors.",
     ))
 }
 

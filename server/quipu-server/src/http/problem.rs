@@ -111,7 +111,7 @@ fn classify_code(code: &str) -> Option<(u16, &'static str)> {
         "NOPERM" => (403, "log in as a user who may do this"),
         "OOM" => (507, "remove something, or raise --maxmemory"),
         "READONLY" => (403, "write at a site that accepts writes"),
-        "MISCONF" => (503, "free space on the server's disk"),
+        "MISCONF" => (503, "run `quipu doctor` at the server"),
         "LOADING" => (503, "try again soon"),
         "BUSY" => (503, "try again when the script has ended"),
         "UNBLOCKED" => (503, "try again"),

@@ -152,8 +152,8 @@ fn describe(site: &str, state: &HomeState, is_unwritable: bool) -> (&'static str
     let (status, problem) = match state {
         _ if is_unwritable => (
             "unwritable",
-            "cannot write its write-ahead log: fix the error that `INFO persistence` shows, or move the home with \
-             `quipu home SITE` at this site".to_owned(),
+            "cannot write its write-ahead log: fix the error that `INFO persistence` shows, or if there is another site, \
+             move the home with `quipu home SITE` at this one".to_owned(),
         ),
         HomeState::Up => return ("up", None),
         HomeState::Unreachable => (

@@ -69,7 +69,7 @@ impl OpenFile {
             return Ok(());
         }
         Err(io::Error::other(format!(
-            "`{}` was deleted, moved or replaced: to keep the keys, make sure that its directory exists, and send SAVE",
+            "`{}` was deleted, moved or replaced: put it back, or see \"An unwritable log\" in docs/reference/operations.md before you stop the server",
             path.display()
         )))
     }

@@ -318,7 +318,7 @@ impl Session {
             .run_for(client, database, command, &args[1..], &mut self.out);
         shard.publish_events(global);
 
-        if command.writes {
+        if command.writes && !command.only_reads(&args[1..]) {
             self.finish_write(shard, global);
         } else {
             self.dependencies
