@@ -159,6 +159,32 @@ fn info_reports_the_disk_errors_of_every_range() {
 }
 
 #[test]
+fn keys_are_not_listed_while_the_disk_lacks_a_write() {
+    for options in ["", "--ranges 3"] {
+        let site = Site::start("paris", options);
+        site.client().until("SET foo 1", |reply| reply == "+OK");
+        site.limit_file_size("0");
+        let mut writer = site.client();
+        writer.send(b"DEL foo\r\n");
+        site.client()
+            .until("INFO persistence", |info| info.contains("log_problem:File"));
+
+        let reads = [("KEYS *", "*[]"), ("DBSIZE", ":0")];
+        let mut readers = reads.map(|(line, reply)| {
+            let mut reader = site.client();
+            reader.send(format!("{line}\r\n").as_bytes());
+            reader.expect_silence();
+            (reader, reply)
+        });
+
+        site.limit_file_size("unlimited");
+        for (reader, reply) in &mut readers {
+            assert_eq!(reader.reply(), *reply, "{options}");
+        }
+    }
+}
+
+#[test]
 #[ignore = "slow: waits in real time"]
 fn a_site_that_cannot_write_still_sends_what_a_returning_site_lacks() {
     let paris = Site::start("paris", "--consistency decisions");

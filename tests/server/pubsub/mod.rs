@@ -1,6 +1,8 @@
 //! Pub/Sub between distant sites: the order of messages and writes, strong channels, and notifications.
 
 mod causal;
+#[cfg(target_os = "linux")]
+mod durable;
 mod notifications;
 mod sharded;
 mod strong;

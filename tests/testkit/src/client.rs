@@ -159,6 +159,18 @@ impl Client {
         Reply::read(&mut self.stream)
     }
 
+    /// Checks that the server sends nothing for a moment.
+    #[track_caller]
+    pub fn expect_silence(&mut self) {
+        let timeout = self.timeout;
+        self.set_timeout(Duration::from_millis(100));
+        let reply = self.try_reply();
+        self.set_timeout(timeout);
+
+        let is_silent = |error: &io::Error| error.kind() == ErrorKind::WouldBlock;
+        assert!(reply.as_ref().is_err_and(is_silent), "{reply:?}");
+    }
+
     /// Waits until the server closes the connection, and returns the remaining bytes, escaped but not parsed.
     #[track_caller]
     pub fn read_until_closed(mut self) -> String {

@@ -59,6 +59,8 @@ pub use client::{Client, Stream};
 pub use directories::{root, scratch_dir, temp_dir};
 pub use error::Error;
 pub use ports::{Ports, free_port, free_ports};
+#[cfg(target_os = "linux")]
+pub use process::limit_file_size;
 pub use process::{Process, signal};
 pub use programs::{program, quipu_command, tool, tool_command, tools, write_script};
 pub use proxy::Proxy;

@@ -149,6 +149,19 @@ pub fn signal(id: u32, signal: Signal) {
     kill_process(id, signal).unwrap();
 }
 
+/// Limits the size of a process's files to simulate a full disk. `bytes` is a number or `unlimited`.
+#[cfg(target_os = "linux")]
+pub fn limit_file_size(id: u32, bytes: &str) {
+    use rustix::process::{Resource, Rlimit, prlimit};
+
+    let id = Pid::from_raw(id.try_into().unwrap()).unwrap();
+    let limit = Rlimit {
+        current: (bytes != "unlimited").then(|| bytes.parse().unwrap()),
+        maximum: None,
+    };
+    prlimit(Some(id), Resource::Fsize, limit).unwrap();
+}
+
 #[cfg(test)]
 mod tests {
     use std::panic::{AssertUnwindSafe, catch_unwind};

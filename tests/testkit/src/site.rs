@@ -140,17 +140,10 @@ impl Site {
         value.unwrap_or_else(|| panic!("no metric `{name}` in {text}"))
     }
 
-    /// Limits the size of the server's files to simulate a full disk. `bytes` is a number or `unlimited`.
+    /// Calls [`limit_file_size`](crate::limit_file_size) for the server.
     #[cfg(target_os = "linux")]
     pub fn limit_file_size(&self, bytes: &str) {
-        use rustix::process::{Pid, Resource, Rlimit, prlimit};
-
-        let id = Pid::from_raw(self.process.id().try_into().unwrap()).unwrap();
-        let limit = Rlimit {
-            current: (bytes != "unlimited").then(|| bytes.parse().unwrap()),
-            maximum: None,
-        };
-        prlimit(Some(id), Resource::Fsize, limit).unwrap();
+        crate::limit_file_size(self.process.id(), bytes);
     }
 
     /// Returns the names of the files in the data directory, ascending.

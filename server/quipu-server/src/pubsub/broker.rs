@@ -3,6 +3,7 @@
 //! A *route* is the feed to another server of a sharded cluster. A *strong channel* has the mode `strong`. Shards and
 //! read replicas cannot honour that mode, and treat the channel as an ordinary one.
 
+use std::cell::Cell;
 use std::rc::Rc;
 
 use quipu_crdt::NodeName;
@@ -15,7 +16,7 @@ use super::congestion::{Congestion, Pressure};
 use super::feed::{Feed, Route};
 use super::keyspace_events::Events;
 use crate::clock::monotonic;
-use crate::registry::Client;
+use crate::registry::{Client, Delivery};
 
 /// The Pub/Sub state of a server. It keeps the backpressure in step with the queues to other servers.
 #[derive(Default)]
@@ -98,6 +99,7 @@ impl Broker {
             let route = Rc::new(Route {
                 address,
                 feed: Feed::after_loss(self.lost_until),
+                follows_writes: Cell::new(false),
             });
             self.routes.push(Rc::clone(&route));
             self.new_routes.push(route);
@@ -118,8 +120,11 @@ impl Broker {
     }
 
     /// Queues an encoded message for all other servers.
-    pub(crate) fn relay(&mut self, message: &Rc<[u8]>) {
+    pub(crate) fn relay(&mut self, message: &Rc<[u8]>, delivery: Delivery) {
         for route in &self.routes {
+            route
+                .follows_writes
+                .update(|it| it || delivery == Delivery::AfterWrites);
             route.feed.push(Rc::clone(message), &self.channels);
         }
         self.measure_routes();

@@ -10,7 +10,7 @@ use quipu_store::glob_matches;
 
 use crate::clock::monotonic;
 use crate::net::signal::Signal;
-use crate::registry::{Client, Push};
+use crate::registry::{Client, Delivery, Push};
 
 /// One client's subscription to one channel or pattern.
 struct Subscriber {
@@ -57,13 +57,18 @@ impl Channels {
     }
 
     /// Sends a message to this server's subscribers of a channel, and returns the number of deliveries.
-    pub(crate) fn publish(&self, channel: &[u8], payload: &[u8]) -> usize {
-        self.publish_from(None, Publication::new(channel, payload))
+    pub(crate) fn publish(&self, channel: &[u8], payload: &[u8], delivery: Delivery) -> usize {
+        self.publish_from(None, Publication::new(channel, payload), delivery)
     }
 
     /// Sends a message to this server's subscribers, and returns the number of deliveries. `source` is the linked site
     /// that has sent it, if any. A subscriber whose queue is full is disconnected.
-    pub(crate) fn publish_from(&self, source: Option<NodeName>, message: Publication<'_>) -> usize {
+    pub(crate) fn publish_from(
+        &self,
+        source: Option<NodeName>,
+        message: Publication<'_>,
+        delivery: Delivery,
+    ) -> usize {
         let Publication {
             kind,
             channel,
@@ -86,6 +91,7 @@ impl Channels {
                     pattern: pattern.clone(),
                     channel: Rc::clone(channel),
                     payload: Rc::clone(payload),
+                    delivery,
                 };
                 if !subscriber.is_killed.get() && subscriber.client.send(message) {
                     let mut sources = subscriber.sources.borrow_mut();
@@ -120,6 +126,7 @@ impl Channels {
                     pattern: pattern.map(Rc::from),
                     channel: channel.into(),
                     payload: payload.as_bytes().into(),
+                    delivery: Delivery::AtOnce,
                 };
                 if subscriber.is_killed.get() || !subscriber.client.send(message) {
                     self.count_dropped(1);

@@ -187,6 +187,8 @@ impl Feed {
 pub(crate) struct Route {
     pub(crate) address: String,
     pub(crate) feed: Feed,
+    /// True if the feed has a message that must wait until the writes so far are durable.
+    pub(crate) follows_writes: Cell<bool>,
 }
 
 #[cfg(test)]

@@ -15,6 +15,9 @@
 //! Messages travel over links, but not in frames. They are not logged, because a site that returns later has no use for
 //! them.
 //!
+//! **A message waits for the disk if it can follow a write that is not durable.** Otherwise a subscriber could act on a
+//! write that a crash then undoes. The subscriber's output is held like a reply, so `PUBLISH` still counts it at once.
+//!
 //! **A subscription to a strong channel takes effect at a barrier.** The subscriber's site asks the home to count its
 //! subscribers. The home confirms that within its stream of messages, so the subscriber receives exactly the messages
 //! whose `PUBLISH` counted it. With an ordinary round trip, a message in flight could reach a subscriber that the home

@@ -369,6 +369,15 @@ impl Client {
     }
 }
 
+/// The earliest time at which a published message may leave this server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Delivery {
+    /// The message follows no write that a crash can undo.
+    AtOnce,
+    /// The message waits until the writes that precede it are durable.
+    AfterWrites,
+}
+
 /// A push message: output for a client that is not the direct reply to a command.
 #[derive(Clone, Debug)]
 pub(crate) enum Push {
@@ -379,6 +388,7 @@ pub(crate) enum Push {
         pattern: Option<Rc<[u8]>>,
         channel: Rc<[u8]>,
         payload: Rc<[u8]>,
+        delivery: Delivery,
     },
     /// An encoded line of `MONITOR`, or the deferred reply to a change of subscriptions.
     Line(Rc<[u8]>),

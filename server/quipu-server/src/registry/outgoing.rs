@@ -46,6 +46,11 @@ impl Outgoing {
         }
     }
 
+    /// Returns an empty buffer, with which a task can await the [release](Self::released) of its holds.
+    pub(crate) fn without_client() -> Self {
+        Self::new(WriteEnd::Memory(RefCell::default()), &Rc::default())
+    }
+
     /// Returns the socket, for a connection that turns out to be a link.
     pub(crate) fn into_socket(self) -> WriteEnd {
         self.socket

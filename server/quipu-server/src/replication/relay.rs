@@ -5,6 +5,8 @@
 //! A *stamp* is the version of a range, and covers the writes that precede the next messages. If the other server
 //! holds that range, it acknowledges the stamp only once it has those writes.
 //!
+//! That server may hold none of those ranges, so messages that follow a write wait here until it is durable.
+//!
 //! A [`Route`] is the address of another server, with the feed of messages for it.
 
 use std::cell::Cell;
@@ -24,6 +26,7 @@ use crate::net::framing::{SILENCE_TIMEOUT, frame};
 use crate::net::stream::{ReadEnd, WriteEnd};
 use crate::pubsub::feed::{Feed, Route};
 use crate::pubsub::missed::is_published;
+use crate::registry::Outgoing;
 use crate::server::handle::wait_for_script;
 use crate::server::{Server, ServerHandle};
 use crate::tasks::spawn;
@@ -62,6 +65,7 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
     let connection = RelayConnection {
         server: &server,
         feed,
+        follows_writes: &route.follows_writes,
         log_name: &log_name,
         progress: Cell::new(0),
     };
@@ -104,6 +108,7 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
 struct RelayConnection<'a> {
     server: &'a ServerHandle,
     feed: &'a Feed,
+    follows_writes: &'a Cell<bool>,
     /// The name under which errors are logged.
     log_name: &'a str,
     /// The number of writes and replies, to detect silence.
@@ -137,6 +142,9 @@ impl RelayConnection<'_> {
             for message in self.feed.take(BATCH, stamps) {
                 bytes = frame(bytes, &message)?;
             }
+            if self.follows_writes.take() {
+                self.wait_for_disk().await;
+            }
 
             for (number, chunk) in bytes.chunks(2 * BATCH).enumerate() {
                 writer.write_all(chunk).await?;
@@ -146,6 +154,13 @@ impl RelayConnection<'_> {
             }
             writer.flush().await?;
         }
+    }
+
+    /// Waits until the writes before all queued messages are durable. If they never are, the connection fails as silent.
+    async fn wait_for_disk(&self) {
+        let gate = Rc::new(Outgoing::without_client());
+        self.server.borrow_mut().shards.hold_messages(&gate);
+        gate.released().await;
     }
 
     /// Reads the replies, each of which acknowledges one message. Fails on `BUSY`, or on a reply to no message.

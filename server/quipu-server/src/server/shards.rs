@@ -1,8 +1,11 @@
 //! The shards of a server, by their ranges.
 
+use std::rc::Rc;
+
 use quipu_site::Site;
 use quipu_store::SiteNames;
 
+use crate::registry::Outgoing;
 use crate::shard::Shard;
 
 /// The shards that a server holds. There is at least one.
@@ -67,6 +70,17 @@ impl Shards {
 
     pub(crate) fn sites_mut(&mut self) -> impl Iterator<Item = &mut Site> {
         self.iter_mut().map(|shard| shard.host.site_mut())
+    }
+
+    /// Holds an output with published messages until the changes of all shards so far are durable.
+    pub(crate) fn hold_messages(&mut self, outgoing: &Rc<Outgoing>) {
+        for shard in self.iter_mut() {
+            if let Some(dependency) = shard.host.dependency_of_messages() {
+                outgoing.hold();
+                shard.host.hold(Rc::clone(outgoing), dependency);
+                shard.request_commit();
+            }
+        }
     }
 
     pub(crate) fn sum(&self, number: impl Fn(&Shard) -> u64) -> u64 {

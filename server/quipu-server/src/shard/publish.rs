@@ -19,6 +19,7 @@ use crate::clock::monotonic;
 use crate::link::state::Link;
 use crate::net::signal::Signal;
 use crate::pubsub::feed::Feed;
+use crate::registry::Delivery;
 
 /// Maximum length of a channel's name in the log, in bytes.
 const MAX_NAME: usize = 100;
@@ -36,8 +37,16 @@ impl Shard {
     /// cluster, only the local receivers of an ordinary channel count.
     ///
     /// If other servers may subscribe, it first creates a marker file, so that a start after a crash reports a loss.
-    pub(crate) fn publish(&mut self, global: &mut Global, message: Publication<'_>) -> i64 {
-        let mut receivers = global.broker.channels().publish_from(None, message) as u64;
+    pub(crate) fn publish(
+        &mut self,
+        global: &mut Global,
+        message: Publication<'_>,
+        delivery: Delivery,
+    ) -> i64 {
+        let mut receivers = global
+            .broker
+            .channels()
+            .publish_from(None, message, delivery) as u64;
         self.report_weakened_channel(global, message.kind, message.channel);
         if self.links.has_peers()
             || global.config.shared_log.is_some()
@@ -48,7 +57,7 @@ impl Shard {
 
         if global.config.ranges.is_some() && message.kind == TopicKind::Channel {
             // As in Redis Cluster, only receivers at this server count.
-            global.broker.relay(&message.encode().into());
+            global.broker.relay(&message.encode().into(), delivery);
         } else {
             if global.config.shared_log.is_some() && !self.host.site().is_read_replica() {
                 self.read_replicas
@@ -294,10 +303,11 @@ impl Shard {
     fn deliver(&self, global: &mut Global, from: NodeName, message: &[u8]) {
         if let Some(message) = Publication::decode(message) {
             // Subscribers that the site has served are disconnected if its link breaks.
-            global
-                .broker
-                .channels()
-                .publish_from(self.links.get(from).map(|_| from), message);
+            global.broker.channels().publish_from(
+                self.links.get(from).map(|_| from),
+                message,
+                Delivery::AfterWrites,
+            );
             return;
         }
 

@@ -7,8 +7,10 @@
 //! No crash undoes a committed entry of an elected home, so a reply about strong keys does not wait for this site's copy.
 //! Other keys are read locally, and a restarted site would miss the entry until it has caught up.
 //!
-//! While the disk fails, other reads go on, but writes and reads of dirty strong keys wait. If it does not recover, their
-//! clients are disconnected: no reply would be true, because the changes may or may not survive.
+//! A published message can tell a subscriber about a write, so it is held like a reply.
+//!
+//! While the disk fails, other reads go on, but writes, reads of dirty strong keys and such messages wait. If it does not
+//! recover, their clients are disconnected: no reply would be true, because the changes may or may not survive.
 
 use quipu_store::{CommandSpec, Database, Mode, flag};
 
@@ -148,7 +150,21 @@ impl<D: Disk, C> Host<D, C> {
         let is_strong = |key: &[u8]| self.site.home_map().mode_of(key) == Mode::Strong;
         dependency.record_access();
         dependency.is_linearizable |= has_key(&is_strong);
-        dependency.has_dirty_read |= has_key(&|key| is_dirty(key) && is_strong(key));
+        dependency.has_dirty_read |= if command.reads_all_keys() {
+            is_strong(b"") && !self.site.store.dirty.is_empty()
+        } else {
+            has_key(&|key| is_dirty(key) && is_strong(key))
+        };
+    }
+
+    /// Returns the dependency of messages that follow all changes so far, or `None` if those are durable.
+    pub fn dependency_of_messages(&self) -> Option<Dependency> {
+        (!self.site.store.dirty.is_empty()).then(|| Dependency {
+            has_dirty_read: true,
+            // A message need not wait for this site's copy of a committed entry.
+            shown: ShownKeys::Strong,
+            ..Dependency::default()
+        })
     }
 
     /// Returns true if a client's replies must be [held](Self::hold).

@@ -29,6 +29,7 @@ struct TestDisk {
     written: WalOffset,
     synced: WalOffset,
     syncs_always: bool,
+    awaits_shared_log: bool,
     has_sync_request: bool,
     has_error: bool,
     space: Option<DiskSpace>,
@@ -68,6 +69,8 @@ impl Disk for TestDisk {
     fn durability(&self) -> Durability {
         if self.syncs_always {
             Durability::Synced
+        } else if self.awaits_shared_log {
+            Durability::SharedLog
         } else {
             Durability::Written
         }
@@ -290,6 +293,10 @@ fn a_failed_disk_hides_only_the_strong_keys_that_it_lacks() {
         ("SORT_RO old", true),
         ("GET key", false),
         ("MGET old key", false),
+        ("KEYS *", false),
+        ("SCAN 0", false),
+        ("RANDOMKEY", false),
+        ("DBSIZE", false),
     ] {
         hold_read(&mut host, line);
         let is_released = actions(&mut host).contains(&Action::Release(line));
@@ -323,6 +330,34 @@ fn a_client_is_disconnected_when_it_has_waited_30_seconds_for_a_failed_disk() {
         [Action::Disconnect("GET key")]
     );
     assert!(!host.has_held_replies());
+}
+
+#[test]
+fn a_client_is_disconnected_when_it_has_waited_30_seconds_for_the_shared_log() {
+    let mut host = host();
+    host.wal.awaits_shared_log = true;
+    let wrote = set(&mut host, 1);
+    host.hold("writer", wrote);
+
+    for (millis, is_disconnected) in [(1000, false), (30_000, false), (31_000, true)] {
+        tick_with_free(&mut host, 100, millis);
+        let has_action = actions(&mut host).contains(&Action::Disconnect("writer"));
+        assert_eq!(has_action, is_disconnected, "{millis}");
+    }
+}
+
+#[test]
+fn a_message_waits_only_while_a_change_is_not_durable() {
+    let mut host = host_with_unsaved_key();
+    let dependency = host.dependency_of_messages().unwrap();
+    host.hold("subscriber", dependency);
+    host.commit(IDLE);
+    assert!(!actions(&mut host).contains(&Action::Release("subscriber")));
+
+    host.wal.has_error = false;
+    host.commit(IDLE);
+    assert!(actions(&mut host).contains(&Action::Release("subscriber")));
+    assert!(host.dependency_of_messages().is_none());
 }
 
 #[test]

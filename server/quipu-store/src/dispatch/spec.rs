@@ -653,6 +653,14 @@ impl CommandSpec {
             || self.publishes()
     }
 
+    /// Returns true if the command lists, counts or samples all keys.
+    pub const fn reads_all_keys(&self) -> bool {
+        matches!(
+            self.routing,
+            Routing::ByCursor | Routing::Random | Routing::CountKeys | Routing::ListKeys
+        )
+    }
+
     /// Returns true if this call is read-only, although other calls of the command write.
     pub fn only_reads(&self, args: &[&[u8]]) -> bool {
         self.only_reads.is_some_and(|test| test(args))

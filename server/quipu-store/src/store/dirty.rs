@@ -48,6 +48,11 @@ impl DirtyKeys {
         (self.open[word] | self.sealed[word]) & bit != 0
     }
 
+    /// Returns true if all changes are durable.
+    pub fn is_empty(&self) -> bool {
+        self.sealed_end.is_none() && self.open == NO_KEYS
+    }
+
     /// Records that the WAL has all changes so far before the position `end`.
     pub fn on_commit(&mut self, end: u64) {
         if self.sealed_end.is_none() && self.open != NO_KEYS {

@@ -45,7 +45,7 @@ pub(super) fn unsubscribe(
 /// sharded cluster, `PUBLISH` counts only the receivers at this server.
 pub(super) fn publish<const IS_SHARDED: bool>(
     server: &mut Server,
-    _: &mut Session,
+    session: &mut Session,
     range: u16,
     args: &[&[u8]],
 ) -> Result {
@@ -64,7 +64,7 @@ pub(super) fn publish<const IS_SHARDED: bool>(
         channel: args[0],
         payload: args[1],
     };
-    Ok(shard.publish(global, message).into())
+    Ok(shard.publish(global, message, session.delivery()).into())
 }
 
 /// Answers a subcommand of `PUBSUB`, whose name is given in capitals.

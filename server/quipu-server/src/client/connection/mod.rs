@@ -249,7 +249,7 @@ impl<'a> Connection<'a> {
             session.client().buffers.set_over_output_limit(true);
             return Err(io::ErrorKind::ConnectionAborted.into());
         }
-        self.outgoing.append(&mut session.out().bytes);
+        session.hand_over(&mut self.server.borrow_mut(), self.outgoing);
         self.send_all().await
     }
 
@@ -325,18 +325,21 @@ impl<'a> Connection<'a> {
                     self.send_all().await?;
                     yield_now().await;
                 }
-                Stop::Script(range, mut script) => loop {
-                    // Serve other clients between the time slices of the script.
-                    yield_now().await;
-                    let mut server = self.server.borrow_mut();
-                    if self
-                        .session
-                        .continue_script(&mut server, range, &mut script)
-                    {
-                        self.session.hand_over(&mut server, self.outgoing);
-                        break;
+                Stop::Script(range, mut script) => {
+                    loop {
+                        // Serve other clients between the time slices of the script.
+                        yield_now().await;
+                        let mut server = self.server.borrow_mut();
+                        if self
+                            .session
+                            .continue_script(&mut server, range, &mut script)
+                        {
+                            self.session.hand_over(&mut server, self.outgoing);
+                            break;
+                        }
                     }
-                },
+                    self.send_all().await?;
+                }
                 Stop::Retry(range) => self.wait_to_retry(range).await?,
                 Stop::Outage if outage.get_or_insert_with(instant).elapsed() >= SETUP_TIMEOUT => {
                     return Ok(None);
@@ -589,16 +592,16 @@ impl<'a> Connection<'a> {
     /// Sends the remaining replies and messages before a shutdown. Further input is discarded.
     async fn flush(&mut self) {
         let Self {
+            server,
             session,
             outgoing,
             input: InputBuffer { reader, .. },
-            ..
         } = self;
         let replies = async {
             outgoing.finish().await?;
             session.deliver_waiting();
             if !session.out().is_full() {
-                outgoing.append(&mut session.out().bytes);
+                session.hand_over(&mut server.borrow_mut(), outgoing);
             }
             outgoing.finish().await
         };

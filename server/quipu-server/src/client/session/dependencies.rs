@@ -1,4 +1,4 @@
-//! The changes that must be durable before a client gets its replies.
+//! The changes that must be durable before a client gets its replies and messages.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -6,7 +6,8 @@ use std::rc::Rc;
 use quipu_site::{Dependency, Task, WalOffset};
 use quipu_store::{CommandSpec, Database, flag};
 
-use crate::registry::Outgoing;
+use crate::client::fan_out::Routed;
+use crate::registry::{Delivery, Outgoing, Push};
 use crate::server::Shards;
 use crate::shard::Shard;
 
@@ -20,6 +21,43 @@ pub(super) struct Dependencies {
     written_before: BTreeMap<u16, WalOffset>,
     /// True if a reply can show the keys of any of these shards.
     has_access: bool,
+    /// True if the client has read or written a key since its replies were last held.
+    has_used_keys: bool,
+}
+
+/// The dependency of the push messages that are written to a client's output.
+///
+/// One wait for the disk also covers the messages that are queued at its start, so a subscriber with a backlog catches up.
+#[derive(Default)]
+pub(super) struct MessageDependency {
+    /// True if the output has a message that must wait.
+    is_pending: bool,
+    /// The number of messages at the front of the queue that the latest wait covers.
+    covered: usize,
+}
+
+impl MessageDependency {
+    /// Records that the oldest queued message was written to the output.
+    pub(super) const fn record(&mut self, message: &Push) {
+        if self.covered > 0 {
+            self.covered -= 1;
+        } else if let Push::Published { delivery, .. } = message {
+            self.is_pending |= matches!(delivery, Delivery::AfterWrites);
+        }
+    }
+
+    /// Holds the output if one of its messages must wait. `queued` counts the messages that are still in the queue.
+    pub(super) fn hold(
+        &mut self,
+        shards: &mut Shards,
+        outgoing: &Rc<Outgoing>,
+        queued: impl FnOnce() -> usize,
+    ) {
+        if std::mem::take(&mut self.is_pending) {
+            shards.hold_messages(outgoing);
+            self.covered = queued();
+        }
+    }
 }
 
 /// A client's use of one shard.
@@ -48,6 +86,7 @@ impl Dependencies {
             earlier: Vec::new(),
             written_before: BTreeMap::new(),
             has_access: false,
+            has_used_keys: false,
         }
     }
 
@@ -92,6 +131,7 @@ impl Dependencies {
     pub(super) fn record_write(&mut self, shard: &mut Shard) {
         self.record_use(shard.range());
         shard.host.record_write(&mut self.latest.dependency);
+        self.has_used_keys = true;
         self.latest.needs_commit = true;
     }
 
@@ -99,6 +139,7 @@ impl Dependencies {
     pub(super) fn record_result(&mut self, shard: &mut Shard, task: &Task) {
         self.record_use(shard.range());
         shard.host.record_result(&mut self.latest.dependency, task);
+        self.has_used_keys = true;
         self.latest.needs_commit = true;
     }
 
@@ -115,12 +156,28 @@ impl Dependencies {
         shard
             .host
             .record_read(&mut self.latest.dependency, database, command, args);
+        self.has_used_keys = true;
+    }
+
+    /// Records that a command has listed or counted the keys of all shards.
+    pub(super) fn record_read_of_all(&mut self, shards: &Shards, call: Routed<'_>) {
+        for shard in shards.iter() {
+            self.record_read(shard, Database::STORED, call.command, &call.args[1..]);
+        }
+        self.record_use(call.range);
     }
 
     /// Records that a script has ended in the shard.
     pub(super) fn record_script(&mut self, shard: &Shard) {
         self.record_use(shard.range());
         self.latest.dependency.record_script();
+        self.has_used_keys = true;
+    }
+
+    /// Returns true if the client may have made or seen a change that is not durable. No command runs while replies are
+    /// held, so only the commands since then count.
+    pub(super) const fn may_be_pending(&self) -> bool {
+        self.has_used_keys || self.has_access
     }
 
     /// Requests the commits that the commands need, and lets each shard hold their replies until then.
@@ -148,6 +205,7 @@ impl Dependencies {
         if replies.is_some() {
             self.latest.dependency.end_batch();
             self.has_access = false;
+            self.has_used_keys = false;
         }
     }
 

@@ -281,6 +281,7 @@ impl Session {
         } else if server.shards.has_several()
             && let Some(result) = fan_out::read_across_shards(server, self, call)
         {
+            self.dependencies.record_read_of_all(&server.shards, call);
             return commands::respond(result, &mut self.out);
         } else {
             self.run_in_store(server, call)

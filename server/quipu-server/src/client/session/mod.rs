@@ -31,10 +31,10 @@ use super::transaction::{Queued, Transaction};
 use super::wait_for::WaitFor;
 use crate::acl::DEFAULT;
 use crate::net::resp::Writer;
-use crate::registry::{Buffer, Client, ClientState, Outgoing, Push};
+use crate::registry::{Buffer, Client, ClientState, Delivery, Outgoing, Push};
 use crate::server::{Server, ShardMoved, Shards};
 use crate::shard::{Global, Shard};
-use dependencies::Dependencies;
+use dependencies::{Dependencies, MessageDependency};
 use each_home::EachHome;
 
 /// The state of `CLIENT REPLY`.
@@ -98,6 +98,7 @@ pub(crate) struct Session {
     dependencies: Dependencies,
     /// The messages to the client that are not replies.
     messages: UnboundedReceiver<Push>,
+    message_dependency: MessageDependency,
     /// The reason for which the pipeline stops after the running command.
     stop: Option<Stop>,
     reply_mode: ReplyMode,
@@ -137,6 +138,7 @@ impl Session {
             subscriptions: Subscriptions::new(client),
             dependencies: Dependencies::new(server.shards.first().range()),
             messages: client.open_queue(),
+            message_dependency: MessageDependency::default(),
             stop: None,
             reply_mode: ReplyMode::On,
             has_messages: false,
@@ -199,6 +201,15 @@ impl Session {
     /// Returns each range to which the client has ever written, with a WAL position that its changes are before.
     pub(super) fn written_offsets(&self) -> BTreeMap<u16, WalOffset> {
         self.dependencies.written_offsets()
+    }
+
+    /// Returns the delivery of a message that the client publishes now. In a transaction, later writes count too.
+    pub(super) const fn delivery(&self) -> Delivery {
+        if self.dependencies.may_be_pending() || self.transaction.is_running() {
+            Delivery::AfterWrites
+        } else {
+            Delivery::AtOnce
+        }
     }
 
     /// Fails if the session's state does not allow a command.
@@ -441,6 +452,8 @@ impl Session {
             server.global.counters.output += self.out.bytes.len() as u64;
             outgoing.append(&mut self.out.bytes);
             outgoing.hold();
+            self.message_dependency
+                .hold(&mut server.shards, outgoing, || self.messages.len());
         }
 
         self.dependencies
@@ -603,6 +616,7 @@ impl Session {
     /// Writes a message that is not a reply.
     fn deliver(&mut self, message: &Push) {
         self.client.buffers.remove_message(message.size());
+        self.message_dependency.record(message);
         match message {
             Push::Line(line) => self.out.bytes.extend_from_slice(line),
             Push::Invalidation {
@@ -629,6 +643,7 @@ impl Session {
                 pattern,
                 channel,
                 payload,
+                ..
             } => {
                 if let Some(pattern) = pattern {
                     self.out.push(4);

@@ -15,7 +15,7 @@ use crate::client::fan_out::Routed;
 use crate::client::pipeline::Stop;
 use crate::cluster::route::IN_SCRIPT;
 use crate::pubsub::monitor::Monitors;
-use crate::registry::Client;
+use crate::registry::{Client, Delivery};
 use crate::server::eviction::recheck_if_full;
 use crate::server::users::AclCheck;
 use crate::server::{Server, ShardMoved};
@@ -161,7 +161,10 @@ impl ScriptHost for ScriptClient<'_> {
         } else if let Err(error) = self.shard.host.site().check_publication(args) {
             out.error(&error.to_string());
         } else if let Some(message) = Publication::of_call(args) {
-            out.integer(self.shard.publish(self.global, message));
+            out.integer(
+                self.shard
+                    .publish(self.global, message, Delivery::AfterWrites),
+            );
             self.show_to_monitors(args);
         } else if command.has(flag::PUBSUB) && command.has(flag::SUBCOMMAND) {
             self.shard.host.site().run_pubsub_command(args, out);
