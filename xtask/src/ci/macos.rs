@@ -17,7 +17,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
     check
         .current_dir(root)
         .args(["check", "--quiet", "--locked", "--all-targets"]);
-    check.args(["--workspace", toolchain::ANY_VERSION]);
+    check.args(["--workspace", "--keep-going", toolchain::ANY_VERSION]);
     check.args(["--target", MACOS, "--target-dir", "target/macos"]);
 
     check.env(

@@ -140,6 +140,7 @@ impl Cluster {
     }
 
     /// Sends `SIGTERM`, and waits until the process has ended.
+    #[cfg(target_os = "linux")]
     pub(super) fn terminate(&mut self, node: usize) {
         let Process(child) = self.processes[node].as_mut().expect("it runs");
         let kill = format!("kill {}", child.id());
