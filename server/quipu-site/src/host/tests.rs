@@ -28,8 +28,8 @@ struct TestDisk {
     end: WalOffset,
     written: WalOffset,
     synced: WalOffset,
-    syncs_always: bool,
-    awaits_shared_log: bool,
+    /// The default is [`Durability::Written`].
+    durability: Option<Durability>,
     has_sync_request: bool,
     has_error: bool,
     space: Option<DiskSpace>,
@@ -67,13 +67,7 @@ impl Wal for TestDisk {
 
 impl Disk for TestDisk {
     fn durability(&self) -> Durability {
-        if self.syncs_always {
-            Durability::Synced
-        } else if self.awaits_shared_log {
-            Durability::SharedLog
-        } else {
-            Durability::Written
-        }
+        self.durability.unwrap_or(Durability::Written)
     }
 
     fn write(&mut self, _: bool) {
@@ -224,7 +218,7 @@ fn must_wait(host: &TestHost, line: &str) -> bool {
 #[test]
 fn a_read_waits_only_for_the_syncs_of_its_own_keys() {
     let mut host = host();
-    host.wal.syncs_always = true;
+    host.wal.durability = Some(Durability::Synced);
     host.site.store.set_mode(b"", Some(Mode::Strong));
     let sync = |host: &mut TestHost| {
         host.wal.sync_blocking();
@@ -335,7 +329,7 @@ fn a_client_is_disconnected_when_it_has_waited_30_seconds_for_a_failed_disk() {
 #[test]
 fn a_client_is_disconnected_when_it_has_waited_30_seconds_for_the_shared_log() {
     let mut host = host();
-    host.wal.awaits_shared_log = true;
+    host.wal.durability = Some(Durability::SharedLog);
     let wrote = set(&mut host, 1);
     host.hold("writer", wrote);
 
@@ -387,7 +381,7 @@ fn only_linearizable_reads_wait_for_the_writes_of_others() {
 #[test]
 fn only_replies_that_can_show_keys_wait_for_a_sync() {
     let mut host = host();
-    host.wal.syncs_always = true;
+    host.wal.durability = Some(Durability::Synced);
     host.site.store.set_mode(b"", Some(Mode::Strong));
     let mut dependency = set(&mut host, 1);
     dependency.end_batch();
