@@ -133,18 +133,23 @@ impl RelayConnection<'_> {
     /// Sends the feed's messages, stamps and lists of dropped messages.
     async fn write_all(&self, mut writer: WriteEnd) -> io::Result<Infallible> {
         let mut sent_stamps = BTreeMap::new();
+        let gate = Rc::new(Outgoing::without_client());
         loop {
             self.feed.ready().await;
             wait_for_script(self.server).await;
+
+            // The hold precedes the commit of the stamps, because a script could delay a later one.
+            if self.follows_writes.take() {
+                self.server.borrow_mut().shards.hold_messages(&gate);
+            }
             let stamps = new_stamps(&mut self.server.borrow_mut(), &mut sent_stamps);
 
             let mut bytes = Vec::new();
             for message in self.feed.take(BATCH, stamps) {
                 bytes = frame(bytes, &message)?;
             }
-            if self.follows_writes.take() {
-                self.wait_for_disk().await;
-            }
+            // If the disk has failed, the connection ends as silent.
+            gate.released().await;
 
             for (number, chunk) in bytes.chunks(2 * BATCH).enumerate() {
                 writer.write_all(chunk).await?;
@@ -154,13 +159,6 @@ impl RelayConnection<'_> {
             }
             writer.flush().await?;
         }
-    }
-
-    /// Waits until the writes before all queued messages are durable. If they never are, the connection fails as silent.
-    async fn wait_for_disk(&self) {
-        let gate = Rc::new(Outgoing::without_client());
-        self.server.borrow_mut().shards.hold_messages(&gate);
-        gate.released().await;
     }
 
     /// Reads the replies, each of which acknowledges one message. Fails on `BUSY`, or on a reply to no message.
