@@ -28,6 +28,12 @@ def user_of(machine: Debian) -> str:
     return machine.sh(f"stat --format=%U /proc/{machine.show('MainPID')}").strip()
 
 
+def run_with_released(package: Path, commands: str) -> None:
+    """Runs the operator's commands with the program of an earlier package, which writes the settings of its time."""
+    shell(f"dpkg-deb --extract {package} released")
+    shell(f"(PATH=$PWD/released/usr/bin:$PATH\n{commands})")
+
+
 def cluster(options: Namespace) -> None:
     """From three empty machines to a cluster, and through its maintenance under load. Tokyo has a disk for its data."""
     [create], [configure], [deploy] = (
@@ -149,7 +155,8 @@ def upgrade(options: Namespace) -> None:
     Path(options.previous_package.name).symlink_to(options.previous_package)
     machines = [boot(name) for name in SITES]
 
-    shell(create + deploy)
+    run_with_released(options.previous_package, create)
+    shell(deploy)
     until_healthy(SITES)
     load = Load(SITES)
     for machine in machines:
@@ -194,7 +201,8 @@ def dynamic_user(options: Namespace) -> None:
     tokyo.sh("install -d -m 700 /var/lib/private")
     tokyo.mount_disk("/var/lib/private/quipu")
 
-    shell(create + deploy.replace("-g quipu ", "-g quipu-secrets "))
+    run_with_released(options.dynamic_user_package, create)
+    shell(deploy.replace("-g quipu ", "-g quipu-secrets "))
     until_healthy(SITES)
     load = Load(SITES)
     for machine in machines:
