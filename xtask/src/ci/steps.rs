@@ -217,8 +217,6 @@ pub(super) const RELEASE: &[Step] = &[
         &[GIT, NATS], previous::check_upgrades).reading(SERVER),
     step("challenges", "Run whole challenges on many programs, also on counters without Quipu's node libraries",
         &[GO, NODE, PYTHON], challenges).reading(HARNESS),
-    step("verdicts", "Judge every algorithm with every habit and launcher, for challenge 4 and the CRDT tasks",
-        &[CC, GO, JDK, NODE, PYTHON, RUBY], verdicts).reading(HARNESS),
     step("luck", "Run the official test with 200 seeds on each counter with a timer that passes challenge 4", &[NODE], luck)
         .reading(COURSE).computing(),
     step("scenarios", "Grow a server to four machines, and run one combination of features through each operation",
@@ -254,6 +252,8 @@ pub(super) const LONG: &[Step] = &[
         &[], determinism::check_release).reading(CODE).computing(),
     step("projects", "`quipu check` on the starter and the solution of each exercise, in four languages",
         &[GO, NODE, PYTHON], projects).reading(CODE),
+    step("verdicts", "Judge every algorithm with every habit and launcher, for challenge 4 and the CRDT tasks",
+        &[CC, GO, JDK, NODE, PYTHON, RUBY], verdicts).reading(HARNESS),
     step("full-course", "All tests of the course: every program in every task", COURSE_TOOLS, web::check_all)
         .reading(CODE),
     step("bundlers", "Install the npm package in a fresh project of each bundler", BUNDLER_TOOLS,
