@@ -19,7 +19,7 @@ use super::json::Text;
 use super::problem::Problem;
 use super::sources::parse_client_name;
 use super::token::{Grant, Right};
-use crate::registry::Delivery;
+use crate::registry::DeliveryTime;
 use crate::server::quotas::Account;
 use crate::server::{Server, ServerHandle};
 
@@ -184,7 +184,7 @@ impl Presence {
         };
 
         let shard = server.shards.first_mut();
-        shard.publish(&mut server.global, publication, Delivery::AtOnce);
+        shard.publish(&mut server.global, publication, DeliveryTime::AtOnce);
         shard.request_commit();
     }
 }

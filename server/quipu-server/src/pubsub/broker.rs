@@ -16,7 +16,7 @@ use super::congestion::{Congestion, Pressure};
 use super::feed::{Feed, Route};
 use super::keyspace_events::Events;
 use crate::clock::monotonic;
-use crate::registry::{Client, Delivery};
+use crate::registry::{Client, DeliveryTime};
 
 /// The Pub/Sub state of a server. It keeps the backpressure in step with the queues to other servers.
 #[derive(Default)]
@@ -120,11 +120,11 @@ impl Broker {
     }
 
     /// Queues an encoded message for all other servers.
-    pub(crate) fn relay(&mut self, message: &Rc<[u8]>, delivery: Delivery) {
+    pub(crate) fn relay(&mut self, message: &Rc<[u8]>, delivery: DeliveryTime) {
         for route in &self.routes {
             route
                 .follows_writes
-                .update(|it| it || delivery == Delivery::AfterWrites);
+                .update(|it| it || delivery == DeliveryTime::AfterWrites);
             route.feed.push(Rc::clone(message), &self.channels);
         }
         self.measure_routes();

@@ -10,7 +10,7 @@ use quipu_store::glob_matches;
 
 use crate::clock::monotonic;
 use crate::net::signal::Signal;
-use crate::registry::{Client, Delivery, Push};
+use crate::registry::{Client, DeliveryTime, Push};
 
 /// One client's subscription to one channel or pattern.
 struct Subscriber {
@@ -57,7 +57,7 @@ impl Channels {
     }
 
     /// Sends a message to this server's subscribers of a channel, and returns the number of deliveries.
-    pub(crate) fn publish(&self, channel: &[u8], payload: &[u8], delivery: Delivery) -> usize {
+    pub(crate) fn publish(&self, channel: &[u8], payload: &[u8], delivery: DeliveryTime) -> usize {
         self.publish_from(None, Publication::new(channel, payload), delivery)
     }
 
@@ -67,7 +67,7 @@ impl Channels {
         &self,
         source: Option<NodeName>,
         message: Publication<'_>,
-        delivery: Delivery,
+        delivery: DeliveryTime,
     ) -> usize {
         let Publication {
             kind,
@@ -126,7 +126,7 @@ impl Channels {
                     pattern: pattern.map(Rc::from),
                     channel: channel.into(),
                     payload: payload.as_bytes().into(),
-                    delivery: Delivery::AtOnce,
+                    delivery: DeliveryTime::AtOnce,
                 };
                 if subscriber.is_killed.get() || !subscriber.client.send(message) {
                     self.count_dropped(1);

@@ -3,7 +3,7 @@
 use quipu_store::{EventFilter, KeyEvent};
 
 use super::channels::Channels;
-use crate::registry::Delivery;
+use crate::registry::DeliveryTime;
 
 /// The classes that `A` stands for, in the order in which Redis lists them.
 const ALL: &str = "g$lshzxetd";
@@ -73,11 +73,11 @@ impl Events {
     ) {
         if self.enabled.contains('K') {
             let channel = [format!("__keyspace@{database}__:").as_bytes(), key].concat();
-            channels.publish(&channel, name.as_bytes(), Delivery::AfterWrites);
+            channels.publish(&channel, name.as_bytes(), DeliveryTime::AfterWrites);
         }
         if self.enabled.contains('E') {
             let channel = format!("__keyevent@{database}__:{name}");
-            channels.publish(channel.as_bytes(), key, Delivery::AfterWrites);
+            channels.publish(channel.as_bytes(), key, DeliveryTime::AfterWrites);
         }
     }
 

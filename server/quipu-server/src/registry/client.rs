@@ -371,7 +371,7 @@ impl Client {
 
 /// The earliest time at which a published message may leave this server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Delivery {
+pub(crate) enum DeliveryTime {
     /// The message follows no write that a crash can undo.
     AtOnce,
     /// The message waits until the writes that precede it are durable.
@@ -388,7 +388,7 @@ pub(crate) enum Push {
         pattern: Option<Rc<[u8]>>,
         channel: Rc<[u8]>,
         payload: Rc<[u8]>,
-        delivery: Delivery,
+        delivery: DeliveryTime,
     },
     /// An encoded line of `MONITOR`, or the deferred reply to a change of subscriptions.
     Line(Rc<[u8]>),

@@ -20,7 +20,7 @@ use crate::net::allowance::{AllowedPlace, ConnectionAllowance};
 use crate::net::limits::MAX_REFUSALS;
 use buffers::Budget;
 pub(crate) use buffers::{Buffer, Buffers};
-pub(crate) use client::{Block, Client, ClientState, Delivery, Push};
+pub(crate) use client::{Block, Client, ClientState, DeliveryTime, Push};
 pub(crate) use outgoing::Outgoing;
 
 /// All connected clients.

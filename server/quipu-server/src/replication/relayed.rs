@@ -14,7 +14,7 @@ use crate::net::framing::{corrupt_message, receive_bytes, with_timeout};
 use crate::net::signal::Signal;
 use crate::net::stream::{ReadEnd, WriteEnd};
 use crate::pubsub::held::HOLD_TIMEOUT;
-use crate::registry::Delivery;
+use crate::registry::DeliveryTime;
 use crate::server::{Server, ServerHandle};
 use crate::shard::Shard;
 
@@ -40,12 +40,11 @@ pub(crate) async fn deliver_all(
             channel, payload, ..
         }) = Publication::decode(&message)
         {
-            server
-                .borrow()
-                .global
-                .broker
-                .channels()
-                .publish(channel, payload, Delivery::AtOnce);
+            server.borrow().global.broker.channels().publish(
+                channel,
+                payload,
+                DeliveryTime::AtOnce,
+            );
         } else if let Some(Signal::After { range, version }) = Signal::decode(&message) {
             let version = Version::decode(version).map_err(|_| corrupt_message())?;
             with_timeout(writer.flush()).await?;

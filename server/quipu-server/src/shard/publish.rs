@@ -19,7 +19,7 @@ use crate::clock::monotonic;
 use crate::link::state::Link;
 use crate::net::signal::Signal;
 use crate::pubsub::feed::Feed;
-use crate::registry::Delivery;
+use crate::registry::DeliveryTime;
 
 /// Maximum length of a channel's name in the log, in bytes.
 const MAX_NAME: usize = 100;
@@ -41,7 +41,7 @@ impl Shard {
         &mut self,
         global: &mut Global,
         message: Publication<'_>,
-        delivery: Delivery,
+        delivery: DeliveryTime,
     ) -> i64 {
         let mut receivers = global
             .broker
@@ -306,7 +306,7 @@ impl Shard {
             global.broker.channels().publish_from(
                 self.links.get(from).map(|_| from),
                 message,
-                Delivery::AfterWrites,
+                DeliveryTime::AfterWrites,
             );
             return;
         }

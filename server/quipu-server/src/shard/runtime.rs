@@ -11,7 +11,7 @@ use quipu_store::Rope;
 use super::global::Global;
 use super::{Shard, ShardHost};
 use crate::clock::now;
-use crate::registry::Delivery;
+use crate::registry::DeliveryTime;
 
 /// Calls of the host. Each is described there.
 impl Shard {
@@ -149,7 +149,7 @@ impl Shard {
                     channel: &channel,
                     payload: &payload,
                 };
-                self.publish(global, message, Delivery::AfterWrites);
+                self.publish(global, message, DeliveryTime::AfterWrites);
             }
             Effect::Subscribers(name, barrier) => {
                 if let Some(link) = self.links.get_mut(name) {

@@ -7,7 +7,7 @@ use quipu_site::{Dependency, Task, WalOffset};
 use quipu_store::{CommandSpec, Database, flag};
 
 use crate::client::fan_out::Routed;
-use crate::registry::{Delivery, Outgoing, Push};
+use crate::registry::{DeliveryTime, Outgoing, Push};
 use crate::server::Shards;
 use crate::shard::Shard;
 
@@ -42,7 +42,7 @@ impl MessageDependency {
         if self.covered > 0 {
             self.covered -= 1;
         } else if let Push::Published { delivery, .. } = message {
-            self.is_pending |= matches!(delivery, Delivery::AfterWrites);
+            self.is_pending |= matches!(delivery, DeliveryTime::AfterWrites);
         }
     }
 

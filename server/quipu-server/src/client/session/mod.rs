@@ -31,7 +31,7 @@ use super::transaction::{Queued, Transaction};
 use super::wait_for::WaitFor;
 use crate::acl::DEFAULT;
 use crate::net::resp::Writer;
-use crate::registry::{Buffer, Client, ClientState, Delivery, Outgoing, Push};
+use crate::registry::{Buffer, Client, ClientState, DeliveryTime, Outgoing, Push};
 use crate::server::{Server, ShardMoved, Shards};
 use crate::shard::{Global, Shard};
 use dependencies::{Dependencies, MessageDependency};
@@ -203,12 +203,12 @@ impl Session {
         self.dependencies.written_offsets()
     }
 
-    /// Returns the delivery of a message that the client publishes now. In a transaction, later writes count too.
-    pub(super) const fn delivery(&self) -> Delivery {
+    /// Returns the delivery time of a message that the client publishes now. In a transaction, later writes count too.
+    pub(super) const fn delivery(&self) -> DeliveryTime {
         if self.dependencies.may_be_pending() || self.transaction.is_running() {
-            Delivery::AfterWrites
+            DeliveryTime::AfterWrites
         } else {
-            Delivery::AtOnce
+            DeliveryTime::AtOnce
         }
     }
 

@@ -15,7 +15,7 @@ use crate::client::fan_out::Routed;
 use crate::client::pipeline::Stop;
 use crate::cluster::route::IN_SCRIPT;
 use crate::pubsub::monitor::Monitors;
-use crate::registry::{Client, Delivery};
+use crate::registry::{Client, DeliveryTime};
 use crate::server::eviction::recheck_if_full;
 use crate::server::users::AclCheck;
 use crate::server::{Server, ShardMoved};
@@ -163,7 +163,7 @@ impl ScriptHost for ScriptClient<'_> {
         } else if let Some(message) = Publication::of_call(args) {
             out.integer(
                 self.shard
-                    .publish(self.global, message, Delivery::AfterWrites),
+                    .publish(self.global, message, DeliveryTime::AfterWrites),
             );
             self.show_to_monitors(args);
         } else if command.has(flag::PUBSUB) && command.has(flag::SUBCOMMAND) {
