@@ -230,10 +230,8 @@ fn a_read_waits_only_for_the_syncs_of_its_own_keys() {
     };
     let waits =
         |host: &TestHost| ["GET a", "GET b", "MGET a c", "GET c"].map(|it| must_wait(host, it));
-    for _ in 0..2 {
-        commit(&mut host, "SET c 1");
-        sync(&mut host);
-    }
+    commit(&mut host, "SET c 1");
+    sync(&mut host);
 
     for write in [
         "SET a 1",
@@ -252,6 +250,18 @@ fn a_read_waits_only_for_the_syncs_of_its_own_keys() {
     commit(&mut host, "SET a 1");
     host.wal.sync_blocking();
     commit(&mut host, "SET b 1");
+    assert_eq!(waits(&host), [false, true, false, false]);
+
+    // A write that has shared its sync with an earlier one does not wait for a later one.
+    commit(&mut host, "SET c 2");
+    commit(&mut host, "SET a 2");
+    sync(&mut host);
+    commit(&mut host, "SET b 2");
+    assert_eq!(waits(&host), [false, true, false, false]);
+
+    // A key stays dirty until its latest write is durable.
+    host.wal.sync_blocking();
+    commit(&mut host, "SET b 3");
     assert_eq!(waits(&host), [false, true, false, false]);
 
     commit(&mut host, "FLUSHALL");
