@@ -1,7 +1,7 @@
 //! The *dirty* keys: those whose latest changes may not be durable yet. A read of any other key need not wait for the disk.
 //!
-//! Two Bloom filters hold them. One takes the new changes, and a commit moves its bits to the other. There, each bit is
-//! cleared as soon as the WAL is durable up to its latest commit, so a later write that the disk lacks does not keep it.
+//! Two Bloom filters hold them. A change sets a bit in the first, and a commit moves that bit to the second. The bit is
+//! cleared when the last commit that set it is durable. So if the disk fails, the keys that it has saved are clean.
 
 use std::hash::BuildHasher;
 use std::iter::successors;
